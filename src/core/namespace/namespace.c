@@ -418,6 +418,8 @@ static uint32_t growth_flags(const struct namespace *ns, uint32_t slot)
 	const bool held = (o->flags & ATTR_GROWING) && o->dirty &&
 			  dirty_of(ns, slot)->writing;
 
+	if (is_dir(ns, slot))
+		return 0;
 	return (o->flags & ATTR_GROWTH) | (held ? ATTR_HELD : 0);
 }
 

@@ -140,3 +140,27 @@ def test_permissions_outlive_a_dropped_removal(cluster, bucket):
                      lambda: os.path.exists(top + "/private/f"))
     assert os.stat(top + "/private").st_mode & 0o777 == 0o700
     assert os.stat(top + "/private/f").st_mode == was
+
+
+@pytest.mark.parametrize("created_again", [False, True])
+def test_a_tree_that_comes_back_exposes_no_file(cluster, stored, bucket,
+                                                created_again):
+    cluster.start_writable()
+    cluster.fs("mount", "--writable", "/b", bucket.uri,
+               *acached.s3_options(bucket.proxy.endpoint))
+    top = cluster.at("b", "top")
+    os.makedirs(top + "/public")
+    make_file(top + "/public/f")
+    cluster.fs("persist", "/b")
+    bucket.put("top/public/f", b"another program's")
+    cluster.fs("rm", "-R", "/b/top")
+    if created_again:
+        os.makedirs(top + "/public", exist_ok=True)
+    cluster.fs("persist", "/b")
+
+    def is_back():
+        cluster.fs("ls", "-R", "-f", "/b")
+        return os.path.exists(top + "/public/f")
+    acached.wait_for("the file is back", is_back)
+    assert run_as(MEMBER, f"test -d {top}/public")
+    assert not {COLLEAGUE, MEMBER} & set(readers(top + "/public/f"))

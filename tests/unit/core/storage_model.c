@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/namespace/changes/forget_ids.h"
+
 bool path_lies_in(const char *path, const char *top)
 {
 	const size_t n = strlen(top);
@@ -241,4 +243,19 @@ bool storage_execute(struct objects *s, const struct persist_op_view *step,
 		objects_remove(s, path);
 	}
 	return true;
+}
+
+uint64_t count_held(const struct namespace *ns, bool unused)
+{
+	uint32_t place = 0, budget = UINT32_MAX;
+	uint64_t dir, n = 0;
+	struct inode_view v, entry;
+
+	while ((dir = namespace_scan_directories(ns, &place, &budget)))
+		for (v.name = (schema_bytes){ "", 0 };
+		     !namespace_next_uncompared(ns, dir, v.name.ptr, v.name.len,
+						&v);)
+			n += !unused || namespace_child(ns, dir, v.name.ptr,
+							v.name.len, &entry);
+	return n;
 }

@@ -72,3 +72,7 @@ bool storage_execute(struct objects *s, const struct persist_op_view *step,
 		     struct outcome *out,
 		     void (*moved)(uint64_t step, const char *below,
 				   const char *was, const char *version));
+
+/* Counts the inodes that only hold the permissions of a replaced object.  With
+ * `unused`, only those whose name no entry has. */
+uint64_t count_held(const struct namespace *ns, bool unused);

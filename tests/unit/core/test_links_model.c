@@ -176,7 +176,7 @@ static void check_tree(void)
 	EACH_WANTED(o)
 	check_name(o);
 	namespace_totals(t.ns, &totals);
-	assert_int_equal(totals.files, m.wanted.n);
+	assert_int_equal(totals.files, m.wanted.n + count_held(t.ns, false));
 }
 
 /* `pace` controls how far the storage lags behind. */
@@ -217,6 +217,7 @@ static void run(unsigned seed)
 	for (size_t i = ARRAY_SIZE(dirs); i-- > 0;)
 		list(dirs[i]);
 	check_tree();
+	assert_int_equal(count_held(t.ns, true), 0);
 	for (size_t i = 0; i < m.storage.n; i++)
 		files += S_ISREG(m.storage.at[i].mode);
 	assert_int_equal(files, m.wanted.n);

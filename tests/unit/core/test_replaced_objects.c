@@ -359,11 +359,12 @@ static void a_listing_without_the_object_ends_them(void **state ATTR_UNUSED)
 	assert_public("/m/f");
 }
 
-static void another_entry_of_the_name_ends_them(void **state ATTR_UNUSED)
+static void a_stored_file_of_the_name_ends_them(void **state ATTR_UNUSED)
 {
 	prepare_private_file();
 	lose_to_a_mark();
 	write_file("/m/f", 1);
+	persist_all();
 	remove_entry("/m/f", REMOVE_FILE, 0);
 	persist_all();
 	learn(object("f", "2"));
@@ -443,6 +444,18 @@ static void the_permissions_of_a_storage_win(void **state ATTR_UNUSED)
 	f.no_owner = false;
 	learn(f);
 	assert_access("/m/f", MOUNT_ID, MOUNT_ID, 0644);
+}
+
+/* HDFS has no owners of the mount's, but can deny an object to others. */
+static void a_private_object_stays_private(void **state ATTR_UNUSED)
+{
+	struct found f = object("f", "2");
+
+	prepare_private_file();
+	f.mode = S_IFREG | 0600;
+	learn(f);
+	assert_access("/m/f", 7, 8, 0600);
+	assert_null(xattr_of("/m/f", ACL_ACCESS_NAME).ptr);
 }
 
 static void a_link_does_not_open_a_file_to_all(void **state ATTR_UNUSED)
@@ -532,7 +545,7 @@ TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
 	  TEST_WITH(a_directory_comes_back_closed),
 	  TEST_WITH(a_file_of_a_removed_tree_comes_back_closed),
 	  TEST_WITH(a_listing_without_the_object_ends_them),
-	  TEST_WITH(another_entry_of_the_name_ends_them),
+	  TEST_WITH(a_stored_file_of_the_name_ends_them),
 	  TEST_WITH(a_reset_ends_them),
 	  TEST_WITH(a_failed_exclusive_creation_passes_nothing),
 	  TEST_WITH(an_object_may_lose_only_its_metadata),
@@ -541,6 +554,7 @@ TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
 	  TEST_WITH(other_changes_set_no_permissions),
 	  TEST_OLD(older_formats_apply_the_record_as_ever),
 	  TEST_WITH(the_permissions_of_a_storage_win),
+	  TEST_WITH(a_private_object_stays_private),
 	  TEST_WITH(a_link_does_not_open_a_file_to_all),
 	  TEST_WITH(a_rename_that_finds_another_object_clears_set_id),
 	  TEST_WITH(other_entries_follow_the_mount))

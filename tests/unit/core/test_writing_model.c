@@ -258,9 +258,11 @@ static void end_op(uint64_t number, const struct outcome *o)
 					    .has_attrs = o->has_attrs };
 	struct journal_record r = { .type = JOURNAL_persist,
 				    .persist.ends = { &end, 1 } };
+	const uint64_t held = count_held(t.ns, false);
 
 	assert_int_equal(apply(&r), 0);
-	assert_int_equal(t.res.n_stale, 0);
+	/* Only an inode that holds permissions may end. */
+	assert_true(t.res.n_stale <= held);
 }
 
 static bool is_present(uint64_t id)
@@ -647,7 +649,7 @@ static void check_tree(void)
 		assert_false(o->id || (get(dir, &v) && v.complete_ms));
 	}
 	namespace_totals(t.ns, &totals);
-	assert_int_equal(totals.inodes, known);
+	assert_int_equal(totals.inodes, known + count_held(t.ns, false));
 }
 
 static void list_all(const char *path)
@@ -790,6 +792,7 @@ static void run(unsigned seed, bool flat)
 	list_all("");
 	check_tree();
 	check_storage();
+	assert_int_equal(count_held(t.ns, true), 0);
 	assert_int_equal(backlog_below(t.ns, NAMESPACE_ROOT).entries, 0);
 	namespace_check(t.ns);
 	tree_close(&t);

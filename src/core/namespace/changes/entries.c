@@ -13,6 +13,7 @@
 
 #include "base/path.h"
 #include "base/time_ns.h"
+#include "core/namespace/changes/access_bound.h"
 #include "core/namespace/changes/file_access.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
@@ -81,7 +82,8 @@ static void own_new(struct namespace *ns, uint32_t slot,
 	struct dirty_state *l;
 
 	o->ctime_ns = inode_at(ns, slot)->mtime_ns;
-	o->flags = OWN_OWNER | OWN_TIME;
+	o->flags &= ~(uint32_t)OWN_ACCESS_FOUND;
+	o->flags |= OWN_OWNER | OWN_TIME;
 	if (o->attrs.mount)
 		o->flags |= OWN_NOT_STORED;
 	else if (dir_has_scratch(ns, inode_at(ns, slot)->parent))
@@ -138,6 +140,7 @@ static uint32_t make_entry(struct namespace *ns, const struct target *t,
 		unchecked_created(ns, slot);
 	if (!mode_is_link(mode))
 		xattrs_inherit(ns, slot, umask);
+	file_access_arrived(ns, slot);
 	return slot;
 }
 
@@ -202,7 +205,8 @@ static bool may_hold_access(const struct namespace *ns,
 	    !own_of(ns, slot) || own_has(ns, slot, OWN_JOURNAL_ONLY))
 		return false;
 	return dir_of(ns, slot)->n_children || uncompared_count(ns, slot) ||
-	       own_of(ns, slot)->attrs.xattrs || file_access_is_set(ns, slot);
+	       own_of(ns, slot)->attrs.xattrs || file_access_is_set(ns, slot) ||
+	       (bound_get(ns, slot) & BOUND_CLOSED);
 }
 
 /* The directory stays, and is listed again.  A walk of its tree could take too
@@ -325,6 +329,7 @@ void entry_set_attrs(struct namespace *ns, uint32_t slot,
 
 	inode_set_attrs(ns, slot, c);
 	xattrs_follow_mode(ns, slot);
+	bound_note(ns, slot);
 	o->flags |= differs ? flags : flags & OWN_TIME;
 	if (differs && (flags & OWN_OWNER))
 		o->flags &= ~(uint32_t)OWN_ACCESS_FOUND;

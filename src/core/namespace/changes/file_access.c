@@ -4,15 +4,16 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/acl_limits.h"
 #include "base/path.h"
+#include "core/namespace/changes/access_bound.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/tree/index.h"
 #include "core/namespace/tree/uncompared.h"
 #include "wire/mount_modes.h"
-
-#define MODE_SET_IDS 06000U
 
 /* More than an uncompared entry takes with its name, its ACL and an index. */
 #define LEAVE_SPACE (UINT64_C(64) << 10)
@@ -32,22 +33,27 @@ bool file_access_is_set(const struct namespace *ns, uint32_t slot)
 		 mount_stores_metadata(ns, mount_of(ns, slot))));
 }
 
-bool file_access_get(const struct namespace *ns, uint32_t slot,
-		     struct file_access *out)
+void file_access_read(const struct namespace *ns, uint32_t slot,
+		      struct file_access *out)
 {
 	const struct attrs *a = attrs_of(ns, inode_at(ns, slot));
-	schema_bytes acl;
+	const schema_bytes acl = xattrs_access_acl(ns, slot);
 
-	if (is_dir(ns, slot) || !file_access_is_set(ns, slot))
-		return false;
-	acl = namespace_access_acl(ns, inode_id(ns, slot));
 	assert(acl.len <= sizeof(out->acl));
 	if (acl.len)
 		memcpy(out->acl, acl.ptr, acl.len);
 	out->acl_len = acl.len;
-	out->mode = a->mode & ~MODE_SET_IDS;
+	out->mode = is_dir(ns, slot) ? a->mode : a->mode & ~MODE_SET_IDS;
 	out->uid = a->uid;
 	out->gid = a->gid;
+}
+
+bool file_access_get(const struct namespace *ns, uint32_t slot,
+		     struct file_access *out)
+{
+	if (is_dir(ns, slot) || !file_access_is_set(ns, slot))
+		return false;
+	file_access_read(ns, slot, out);
 	return true;
 }
 
@@ -69,21 +75,109 @@ void file_access_set(struct namespace *ns, uint32_t slot,
 	if (a->acl_len)
 		xattrs_set_access_acl(ns, slot,
 				      (schema_bytes){ a->acl, a->acl_len });
+	bound_note(ns, slot);
 }
 
-/* Returns an uncompared file with these permissions.  `c` is its content. */
+/* ---- meets ---- */
+
+static uint32_t mode_without_acl(const struct file_access *a)
+{
+	return acl_limited_mode(
+		a->mode |
+		(a->acl_len ? acl_limits_of_posix(a->acl, a->acl_len) : 0));
+}
+
+/* The owner's own bits do not matter, because the owner may change them. */
+bool file_access_meet(struct file_access *a, const struct file_access *b)
+{
+	const uint32_t was = mode_without_acl(a), other = mode_without_acl(b);
+	uint32_t rights = was & other & 077, mode;
+
+	if (a->uid == b->uid && a->gid == b->gid && a->mode == b->mode &&
+	    a->acl_len == b->acl_len && !memcmp(a->acl, b->acl, a->acl_len))
+		return false;
+	if (a->gid != b->gid)
+		rights = mode_common_rights(rights);
+	mode = (was & ~077U) | rights | (other & MODE_STICKY);
+	if (mode == was && !a->acl_len && (a->uid == b->uid || !a->uid))
+		return false;
+	a->mode = mode;
+	a->uid = a->uid == b->uid ? a->uid : 0;
+	a->acl_len = 0;
+	return true;
+}
+
+/* Unlike file_access_set(), this also takes an ACL away. */
+static void file_access_narrow(struct namespace *ns, uint32_t slot,
+			       const struct file_access *limit)
+{
+	struct file_access access;
+
+	file_access_read(ns, slot, &access);
+	if (!file_access_meet(&access, limit))
+		return;
+	xattrs_drop_access_acl(ns, slot);
+	file_access_set(ns, slot, &access);
+}
+
+/* ---- holding ---- */
+
+/* Returns the entry that holds permissions under this name, or 0. */
+static uint32_t held_at(const struct namespace *ns, uint32_t dir,
+			schema_bytes name)
+{
+	const uint32_t slot = uncompared_child(ns, dir, name);
+
+	return slot && own_of(ns, slot) ? slot : 0;
+}
+
+static bool is_held_dir(const struct namespace *ns, uint32_t held)
+{
+	const schema_bytes name = inode_name(ns, held);
+
+	return ((const char *)name.ptr)[name.len - 1] == '/';
+}
+
+/* Returns the bound, and the permissions with the type that they stand for. */
+static uint32_t held_read(const struct namespace *ns, uint32_t held,
+			  struct file_access *out)
+{
+	file_access_read(ns, held, out);
+	if (!is_held_dir(ns, held))
+		return BOUND_ALL;
+	out->mode = MODE_DIR | (mode_of(ns, held) & ~MODE_TYPE);
+	return bound_get(ns, held);
+}
+
+/* Returns an uncompared file with these permissions, or with their meet with
+ * those that are held already.  `c` is its content. */
 static uint32_t file_access_hold(struct namespace *ns, uint32_t dir,
 				 schema_bytes name, struct content c,
-				 const struct file_access *access)
+				 struct file_access *access)
 {
+	const uint32_t held = held_at(ns, dir, name);
+	struct file_access other;
 	uint32_t slot;
 
+	if (held && namespace_has_format(ns, FORMAT_0_10)) {
+		held_read(ns, held, &other);
+		file_access_meet(access, &other);
+	}
+	access->mode = MODE_FILE | (access->mode & ~MODE_TYPE);
 	c.mode = MODE_FILE;
 	c.mount = attrs_of(ns, inode_at(ns, dir))->mount;
 	slot = inode_new(ns, dir, name, &c);
 	uncompared_add_new(ns, slot);
 	file_access_set(ns, slot, access);
 	return slot;
+}
+
+uint32_t file_access_bound_above(const struct mount *m,
+				 const struct file_access *a, uint32_t bound)
+{
+	return bound_meet(BOUND_CLOSED | bound_of_access(m, mode_without_acl(a),
+							 a->uid, a->gid),
+			  bound & BOUND_CLOSED ? bound : BOUND_ALL);
 }
 
 static bool file_access_passes(const struct namespace *ns, uint32_t slot,
@@ -96,13 +190,33 @@ static bool file_access_passes(const struct namespace *ns, uint32_t slot,
 
 void file_access_leave(struct namespace *ns, uint32_t slot)
 {
+	const uint32_t dir = inode_at(ns, slot)->parent;
 	struct file_access access;
 
-	if (file_access_passes(ns, slot, &access) &&
-	    tree_has_space(ns, LEAVE_SPACE, 1))
-		file_access_hold(ns, inode_at(ns, slot)->parent,
-				 inode_name(ns, slot), (struct content){ 0 },
-				 &access);
+	if (!file_access_passes(ns, slot, &access))
+		return;
+	if (tree_has_space(ns, LEAVE_SPACE, 1))
+		file_access_hold(ns, dir, inode_name(ns, slot),
+				 (struct content){ 0 }, &access);
+	else if (namespace_has_format(ns, FORMAT_0_10))
+		bound_narrow(ns, dir, BOUND_CLOSED | BOUND_ALL);
+}
+
+/* Usually the new file gives no more, and passes its own permissions on. */
+void file_access_displace(struct namespace *ns, uint32_t old, uint32_t slot)
+{
+	struct file_access had, has;
+
+	if (!namespace_has_format(ns, FORMAT_0_10) ||
+	    !mode_is_file(mode_of(ns, old)))
+		return;
+	file_access_read(ns, old, &had);
+	file_access_read(ns, slot, &has);
+	if (mode_is_file(has.mode) && file_access_is_set(ns, slot)
+		    ? file_access_meet(&has, &had)
+		    : file_access_is_set(ns, old))
+		file_access_hold_path(ns, inode_at(ns, old)->parent,
+				      inode_name(ns, old), &had, BOUND_ALL);
 }
 
 /* With the version, the permissions also override those that the storage has
@@ -145,132 +259,236 @@ uint32_t file_access_default_mode(const struct namespace *ns,
 	return default_modes(ns, m, FILE_MODE_OPTION).file;
 }
 
-/* ---- entries that come back ---- */
-
-static bool op_has_default_access(const struct namespace *ns,
-				  const struct mount *m,
-				  const struct persist_op *s)
+static uint32_t default_mode(const struct namespace *ns, const struct mount *m,
+			     uint32_t type)
 {
-	const uint32_t mode =
-		mode_is_dir(s->mode) ? default_modes(ns, m, DIR_MODE_OPTION).dir
-				     : file_access_default_mode(ns, m);
+	const uint32_t bits =
+		mode_is_dir(type) ? default_modes(ns, m, DIR_MODE_OPTION).dir
+				  : file_access_default_mode(ns, m);
 
-	return s->uid == m->uid && s->gid == m->gid &&
-	       (s->mode & ~MODE_TYPE) == (mode & ~m->umask);
+	return (type & MODE_TYPE) | (bits & ~m->umask);
 }
 
-/* Returns the last known directory on the path of `s`, or 0 if the whole path
- * is known.  *name is the next name of the path. */
-static uint32_t op_last_dir(const struct namespace *ns,
-			    const struct persist_op *s, schema_bytes *name)
+bool file_access_is_default(const struct namespace *ns, uint32_t dir,
+			    uint32_t mode, uint32_t uid, uint32_t gid)
 {
-	uint32_t dir = entry_at(ns, s->mount, (schema_bytes){ "", 0 }), next;
+	const struct mount *m = mount_of(ns, dir);
 
-	for (size_t at = 0; dir && is_dir(ns, dir) &&
-			    (name->ptr = path_component(s->bytes, s->path_len,
-							&at, &name->len));
-	     at += name->len, dir = next) {
-		next = tree_child(ns, dir, name->ptr, name->len);
-		if (!next)
-			return dir;
-		if (tree_is_mount_point(ns, next))
-			break;
+	return uid == m->uid && gid == m->gid &&
+	       mode == default_mode(ns, m, mode);
+}
+
+void file_access_of_bound(const struct namespace *ns, const struct mount *m,
+			  uint32_t type, uint32_t bound,
+			  struct file_access *out)
+{
+	const uint32_t rights = (mode_is_dir(type) ? bound >> 6 : bound) & 077;
+
+	out->mode = default_mode(ns, m, type) & (~077U | rights);
+	out->uid = bound & BOUND_OWNER ? m->uid : 0;
+	out->gid = m->gid;
+	out->acl_len = 0;
+}
+
+/* ---- paths ---- */
+
+/* Returns the length of the longest directory of the path that can be held. */
+static size_t path_cut(schema_bytes path)
+{
+	const char *slash =
+		memrchr(path.ptr, '/', MIN(path.len, PATH_NAME_MAX));
+
+	return slash ? (size_t)(slash - (const char *)path.ptr) : 0;
+}
+
+void file_access_hold_path(struct namespace *ns, uint32_t dir,
+			   schema_bytes path, const struct file_access *access,
+			   uint32_t bound)
+{
+	const struct mount *m = mount_of(ns, dir);
+	const uint32_t above = file_access_bound_above(m, access, bound);
+	struct file_access kept = *access;
+	char name[PATH_NAME_MAX];
+	uint32_t held;
+
+	if (path.len + mode_is_dir(kept.mode) > sizeof(name)) {
+		path.len = path_cut(path);
+		bound = above;
+		file_access_of_bound(ns, m, MODE_DIR, BOUND_ALL, &kept);
 	}
-	return 0;
+	if (!path.len || !tree_has_space(ns, CHANGE_SPACE / 2, 1)) {
+		bound_narrow(ns, dir, above);
+		return;
+	}
+	memcpy(name, path.ptr, path.len);
+	path.ptr = name;
+	if (!mode_is_dir(kept.mode)) {
+		file_access_hold(ns, dir, path, (struct content){ 0 }, &kept);
+		return;
+	}
+	name[path.len++] = '/';
+	held = held_at(ns, dir, path);
+	if (held)
+		bound = bound_meet(bound, bound_get(ns, held));
+	bound_set(ns,
+		  file_access_hold(ns, dir, path, (struct content){ 0 }, &kept),
+		  bound);
+	bound_narrow(ns, dir, above & BOUND_ALL);
 }
 
-void file_access_restore(struct namespace *ns, const struct persist_op *s)
+void file_access_release(struct namespace *ns, uint32_t dir, schema_bytes name)
 {
-	const bool of_dir = mode_is_dir(s->mode);
-	const uint32_t dropped = MODE_TYPE | (of_dir ? 0 : MODE_SET_IDS);
-	const struct file_access access = {
-		.mode = MODE_FILE | (s->mode & ~dropped),
-		.uid = s->uid,
-		.gid = s->gid,
-	};
-	char path[PATH_NAME_MAX];
-	schema_bytes name;
-	uint32_t dir;
-	size_t len;
+	const uint32_t held = held_at(ns, dir, name);
 
-	if (!namespace_has_format(ns, FORMAT_0_10) ||
-	    !(of_dir || mode_is_file(s->mode)))
-		return;
-	dir = op_last_dir(ns, s, &name);
-	if (!dir || !may_be_stored(ns, dir) ||
-	    op_has_default_access(ns, mount_of(ns, dir), s))
-		return;
-	len = (size_t)(s->bytes + s->path_len - (const char *)name.ptr);
-	if (len + of_dir > sizeof(path) || !tree_has_space(ns, LEAVE_SPACE, 1))
-		return;
-	memcpy(path, name.ptr, len);
-	if (of_dir)
-		path[len++] = '/';
-	file_access_hold(ns, dir, (schema_bytes){ path, len },
-			 (struct content){ 0 }, &access);
+	if (held)
+		uncompared_drop(ns, held);
 }
 
-void file_access_dir_left(struct namespace *ns, const struct persist_op *s)
+/* Returns the entry at `p` if it is held for the directory or below it. */
+static uint32_t held_below(const struct namespace *ns, uint32_t dir,
+			   struct index_place *p)
 {
-	schema_bytes name;
-	const uint32_t dir = op_last_dir(ns, s, &name);
-	const uint32_t up = dir ? persist_ops_above_dir(ns, dir).node : 0;
-	const uint32_t node = up ? node_below(ns, up, name) : 0;
+	const uint32_t slot = index_at(ns, p);
+	const schema_bytes name = inode_name(ns, dir);
+	schema_bytes held;
 
-	if (node && node_of(ns, node)->stale_dir)
-		file_access_restore(ns, s);
+	if (!slot)
+		return 0;
+	held = inode_name(ns, slot);
+	return held.len > name.len && !memcmp(held.ptr, name.ptr, name.len) &&
+			       ((const char *)held.ptr)[name.len] == '/'
+		       ? slot
+		       : 0;
 }
 
-/* Returns the first entry that holds permissions at or below the directory. */
-static uint32_t first_held_below(const struct namespace *ns, uint32_t dir)
+static uint32_t first_held_below(const struct namespace *ns, uint32_t dir,
+				 struct index_place *p)
 {
 	const struct dir *u =
 		uncompared_of(dir_of(ns, inode_at(ns, dir)->parent));
 	const schema_bytes name = inode_name(ns, dir);
 	char prefix[PATH_NAME_MAX + 1];
-	struct index_place p;
-	schema_bytes held;
-	uint32_t slot;
 
 	if (!u)
 		return 0;
 	memcpy(prefix, name.ptr, name.len);
 	prefix[name.len] = '/';
-	index_seek(ns, u, prefix, name.len + 1, &p);
-	slot = index_at(ns, &p);
-	if (!slot)
-		return 0;
-	held = inode_name(ns, slot);
-	return held.len > name.len && !memcmp(held.ptr, prefix, name.len + 1)
-		       ? slot
-		       : 0;
+	index_seek(ns, u, prefix, name.len + 1, p);
+	return held_below(ns, dir, p);
 }
 
-void file_access_dir_found(struct namespace *ns, uint32_t dir, bool no_owner)
+/* The permissions stay with the name, because the new directory may leave it
+ * again before anything is stored. */
+void file_access_arrived(struct namespace *ns, uint32_t slot)
 {
-	const size_t skip = inode_name(ns, dir).len + 1;
-	struct file_access access = { 0 };
-	char path[PATH_NAME_MAX];
+	struct file_access access;
+	struct index_place p;
 	uint32_t held;
 
-	while ((held = first_held_below(ns, dir)) &&
-	       tree_has_space(ns, LEAVE_SPACE, 1)) {
-		const struct attrs *a = attrs_of(ns, inode_at(ns, held));
-		const schema_bytes name = inode_name(ns, held);
-		const schema_bytes below = { path, name.len - skip };
-		const bool passes = own_of(ns, held); /* not after a reset */
+	bound_note(ns, slot);
+	if (!is_dir(ns, slot) || !mount_of(ns, slot))
+		return;
+	for (held = first_held_below(ns, slot, &p); held;
+	     index_step(&p), held = held_below(ns, slot, &p)) {
+		const uint32_t bound = held_read(ns, held, &access);
 
-		access.mode = a->mode;
-		access.uid = a->uid;
-		access.gid = a->gid;
+		if (own_of(ns, held)) /* not after a reset */
+			bound_close(ns, slot,
+				    file_access_bound_above(mount_of(ns, slot),
+							    &access, bound));
+	}
+}
+
+/* ---- objects that are found ---- */
+
+static void dir_found(struct namespace *ns, uint32_t dir, bool no_owner)
+{
+	const size_t skip = inode_name(ns, dir).len + 1;
+	struct file_access access;
+	char path[PATH_NAME_MAX];
+	struct index_place p;
+	uint32_t held;
+
+	while ((held = first_held_below(ns, dir, &p))) {
+		const schema_bytes name = inode_name(ns, held);
+		const uint32_t bound = held_read(ns, held, &access);
+		const bool passes = own_of(ns, held); /* not after a reset */
+		schema_bytes below = { path, name.len - skip };
+
 		memcpy(path, (const char *)name.ptr + skip, below.len);
 		uncompared_drop(ns, held);
-		if (passes && below.len) {
-			file_access_hold(ns, dir, below, (struct content){ 0 },
-					 &access);
-		} else if (passes && no_owner) {
-			access.mode = MODE_DIR | (access.mode & ~MODE_TYPE);
-			file_access_set(ns, dir, &access);
+		if (!passes)
+			continue;
+		if (below.len) {
+			below.len -= mode_is_dir(access.mode);
+			file_access_hold_path(ns, dir, below, &access, bound);
+			continue;
 		}
+		bound_close(ns, dir, bound);
+		if (no_owner && !file_access_is_default(ns, dir, access.mode,
+							access.uid, access.gid))
+			file_access_set(ns, dir, &access);
 	}
+}
+
+/* The object was found while another entry had its name. */
+static void file_found(struct namespace *ns, uint32_t slot, bool no_owner)
+{
+	const uint32_t held =
+		held_at(ns, inode_at(ns, slot)->parent, inode_name(ns, slot));
+	struct file_access access;
+
+	if (!held)
+		return;
+	held_read(ns, held, &access);
+	uncompared_drop(ns, held);
+	if (no_owner && file_access_is_set(ns, slot))
+		file_access_narrow(ns, slot, &access);
+	else if (no_owner)
+		file_access_set(ns, slot, &access);
+}
+
+/* If the bound says no more than the mount does, a held owner stays. */
+static void apply_bound(struct namespace *ns, uint32_t slot, uint32_t bound)
+{
+	const struct attrs *a = attrs_of(ns, inode_at(ns, slot));
+	struct file_access limit;
+
+	file_access_of_bound(ns, mount_of(ns, slot), a->mode, bound, &limit);
+	if (file_access_is_default(ns, slot, limit.mode, limit.uid,
+				   limit.gid)) {
+		limit.uid = a->uid;
+		limit.mode |= mode_is_file(a->mode) ? bound & 011 : 0;
+	}
+	file_access_narrow(ns, slot, &limit);
+}
+
+void file_access_found(struct namespace *ns, uint32_t slot, bool no_owner)
+{
+	uint32_t bound;
+
+	if (!namespace_has_format(ns, FORMAT_0_10) || is_linked(ns, slot))
+		return;
+	if (is_dir(ns, slot))
+		dir_found(ns, slot, no_owner);
+	else if (mode_is_file(mode_of(ns, slot)))
+		file_found(ns, slot, no_owner);
+	else
+		return;
+	bound = no_owner ? bound_in_force(ns, inode_at(ns, slot)->parent) : 0;
+	if (bound & BOUND_CLOSED)
+		apply_bound(ns, slot, bound);
+}
+
+void file_access_keep_private(struct namespace *ns, uint32_t slot,
+			      uint32_t mode)
+{
+	const struct attrs *a = attrs_of(ns, inode_at(ns, slot));
+
+	if (!(mode & 077) && (a->mode & 077) &&
+	    namespace_has_format(ns, FORMAT_0_10) && !is_linked(ns, slot) &&
+	    (default_mode(ns, mount_of(ns, slot), mode) & 077))
+		file_access_narrow(
+			ns, slot,
+			&(struct file_access){ .mode = mode, .uid = a->uid });
 }

@@ -14,6 +14,7 @@
 #include "base/acl_limits.h"
 #include "base/path.h"
 #include "base/time_ns.h"
+#include "core/namespace/changes/access_bound.h"
 #include "core/namespace/changes/file_access.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
@@ -193,7 +194,8 @@ static bool file_over_dir(struct namespace *ns, uint32_t dir, uint32_t slot,
 	if (has_dir(r, f->name))
 		return false;
 	tree_remove(ns, slot);
-	tree_add(ns, dir, f->name, c);
+	file_access_found(ns, tree_add(ns, dir, f->name, c),
+			  has_no_owner(ns, f));
 	return true;
 }
 
@@ -307,6 +309,10 @@ static bool learn_one(struct namespace *ns, uint32_t dir, uint32_t node,
 	} else if (slot && !mode_is_dir(f->mode)) {
 		slot = learn_file(ns, slot, r, f, &c);
 	} else {
+		/* In an object store, the directory only hides the file. */
+		if (slot && namespace_has_format(ns, FORMAT_0_10) &&
+		    has_no_owner(ns, f))
+			file_access_leave(ns, slot);
 		if (slot)
 			tree_remove(ns, slot);
 		if (mode_is_dir(f->mode) && !f->mtime_ns)
@@ -318,11 +324,13 @@ static bool learn_one(struct namespace *ns, uint32_t dir, uint32_t node,
 		} else if (!mode_is_dir(f->mode)) {
 			slot = learn_file(ns, slot, r, f, &c);
 		}
-		if (mode_is_dir(f->mode)) {
+		if (mode_is_dir(f->mode))
 			dir_time_found(ns, slot, f->mtime_ns);
-			file_access_dir_found(ns, slot, has_no_owner(ns, f));
-		}
 	}
+	if (inode_id(ns, slot) != was)
+		file_access_found(ns, slot, has_no_owner(ns, f));
+	if (inode_id(ns, slot) != was && has_no_owner(ns, f))
+		file_access_keep_private(ns, slot, f->mode);
 	saw(ns, dir_of(ns, dir), slot);
 	if ((dir_of(ns, dir)->flags & DIR_SWEEPING) && !mode_is_dir(f->mode))
 		dir_time_listed(ns, dir, f->mtime_ns);
@@ -372,6 +380,9 @@ static void become_rival(struct namespace *ns, uint32_t slot)
 	n.ptr = name;
 	tree_remove(ns, slot);
 	slot = tree_add(ns, dir, n, &c);
+	file_access_found(
+		ns, slot,
+		file_access_is_default(ns, dir, c.mode, c.uid, c.gid));
 	saw(ns, dir_of(ns, dir), slot);
 }
 
@@ -513,6 +524,7 @@ static void dir_listed(struct namespace *ns, uint32_t slot, uint64_t time_ms)
 		o->flags &= ~(uint32_t)(OWN_ASSUMED | OWN_MERGED);
 	dir_of(ns, slot)->complete_ms = time_ms;
 	uncompared_drop_all(ns, slot);
+	bound_dir_listed(ns, slot);
 }
 
 /* Whether it may get entries from a directory that the storage had at a new
@@ -618,6 +630,7 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 		if (!mode_is_dir(f->mode) && (int64_t)f->mtime_ns > newest_ns)
 			newest_ns = (int64_t)f->mtime_ns;
 	}
+	d = dir_of(ns, slot); /* file_access_leave() may have moved it */
 	if (r->last)
 		changed |= end_sweep(ns, slot, node);
 	if (!d->n_children)

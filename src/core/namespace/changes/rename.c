@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
@@ -220,6 +221,8 @@ static bool remove_replaced(struct namespace *ns, uint32_t slot, uint32_t old)
 		persist_op_delete(ns, old, PERSIST_OP_DELETE);
 		stays = false;
 	}
+	if (stays)
+		file_access_displace(ns, old, slot);
 	rules_remove(ns, old);
 	tree_remove(ns, old);
 	return stays;

@@ -149,13 +149,18 @@ static void xattr_store(struct namespace *ns, uint32_t slot,
 
 /* ---- ACLs ---- */
 
+schema_bytes xattrs_access_acl(const struct namespace *ns, uint32_t slot)
+{
+	return value_of(list_of(ns, link_primary(ns, slot)), access_name);
+}
+
 schema_bytes namespace_access_acl(const struct namespace *ns, uint64_t id)
 {
 	uint32_t slot;
 
 	if (inode_lookup_ino(ns, id, &slot))
 		return (schema_bytes){ NULL, 0 };
-	return value_of(list_of(ns, link_primary(ns, slot)), access_name);
+	return xattrs_access_acl(ns, slot);
 }
 
 void xattrs_follow_mode(struct namespace *ns, uint32_t slot)
@@ -174,6 +179,13 @@ void xattrs_set_access_acl(struct namespace *ns, uint32_t slot,
 {
 	xattr_store(ns, slot, &(struct xattr){ access_name, acl }, false);
 	xattrs_follow_mode(ns, slot);
+}
+
+void xattrs_drop_access_acl(struct namespace *ns, uint32_t slot)
+{
+	if (value_of(list_of(ns, slot), access_name).ptr)
+		xattr_store(ns, slot, &(struct xattr){ .name = access_name },
+			    true);
 }
 
 size_t xattrs_inherited_space(const struct namespace *ns, uint32_t dir)

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/namespace/changes/comeback.h"
 #include "core/namespace/changes/file_access.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
@@ -278,6 +279,7 @@ static void add_foreign_file(struct namespace *ns, uint32_t dir,
 	stored_below(ns, slot);
 	if (access && anonymous && !bits)
 		file_access_set(ns, slot, access);
+	file_access_found(ns, slot, anonymous && !bits);
 }
 
 /* A move cannot drop its file, which must go somewhere.  For a hard-linked
@@ -342,6 +344,7 @@ static void redirect_replaced(struct namespace *ns, struct persist_op *s)
 	if (!path.len)
 		return;
 	condition_replaced_move_failed(ns, slot, kept);
+	comeback_set_aside(ns, s, 0, path);
 	persist_op_redirect(ns, s, path);
 	dir = dir_length(path);
 	dir_invalidate(ns, inode_at(ns, slot)->parent,
@@ -475,7 +478,7 @@ void conflict_set_aside(struct namespace *ns, struct persist_op *s,
 /* The leader reports it.  In the log, many would displace the files. */
 void conflict_drop_removal(struct namespace *ns, struct persist_op *s)
 {
-	file_access_restore(ns, s);
+	comeback_op_failed(ns, s);
 	storage_path_reveal(ns, s->mount, persist_op_path(s));
 	persist_op_end(ns, s);
 }

@@ -10,6 +10,7 @@
  *   must still free the source, and so ends at the conflict name.
  */
 
+#include "core/namespace/changes/comeback.h"
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/conditions/seen_table.h"
 #include "core/namespace/format.h"
@@ -72,6 +73,8 @@ static void take_detour(struct namespace *ns, struct persist_op *s,
 		return;
 	if (!name->holder)
 		storage_path_reveal(ns, mount, taken);
+	if (!next)
+		comeback_set_aside(ns, s, 0, first);
 	if (moves) {
 		persist_op_redirect(ns, s, first);
 	} else {

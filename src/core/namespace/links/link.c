@@ -10,6 +10,7 @@
 
 #include <errno.h>
 
+#include "core/namespace/changes/access_bound.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
@@ -108,6 +109,7 @@ int link_apply(struct namespace *ns, const struct link_record *r,
 	secondary_init(ns, slot, primary, (enum write_type)r->type);
 	seen_created(ns, slot, false);
 	link_table_join(ns, primary, slot);
+	bound_note(ns, slot);
 	res->id = inode_id(ns, slot);
 	return 0;
 }

@@ -170,9 +170,9 @@ uint32_t entry_at(const struct namespace *ns, uint32_t mount, schema_bytes path)
 	return slot;
 }
 
-/* Applies all moves after the operation `s` to the path `p`. */
-static bool trace_forward(const struct namespace *ns,
-			  const struct persist_op *s, struct storage_path *p)
+bool storage_path_after_moves(const struct namespace *ns,
+			      const struct persist_op *s,
+			      struct storage_path *p)
 {
 	const uint32_t mount = s->mount;
 	const uint64_t after = s->number;
@@ -199,7 +199,8 @@ uint32_t entry_after_moves(const struct namespace *ns,
 {
 	struct storage_path p = { .len = 0 };
 
-	if (!storage_path_replace_top(&p, 0, path) || !trace_forward(ns, s, &p))
+	if (!storage_path_replace_top(&p, 0, path) ||
+	    !storage_path_after_moves(ns, s, &p))
 		return 0;
 	return entry_at(ns, s->mount, path_bytes(&p));
 }
@@ -214,7 +215,7 @@ uint32_t entry_moved_by(const struct namespace *ns, const struct persist_op *s,
 	if (!below.len || !storage_path_replace_top(&p, 0, below) ||
 	    !storage_path_replace_top(&p, 0, (schema_bytes){ "/", 1 }) ||
 	    !storage_path_replace_top(&p, 0, persist_op_to(s)) ||
-	    !trace_forward(ns, s, &p))
+	    !storage_path_after_moves(ns, s, &p))
 		return 0;
 	slot = entry_at(ns, s->mount, path_bytes(&p));
 	/* Another entry may have taken its place. */

@@ -14,7 +14,7 @@
 
 #include <errno.h>
 
-#include "core/namespace/changes/file_access.h"
+#include "core/namespace/changes/comeback.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/conditions/seen_trees.h"
@@ -196,7 +196,7 @@ static void show_unchanged(struct namespace *ns, const struct persist_op *s,
 {
 	if (persist_op_covers(s) && !persist_op_moves_spill(s) &&
 	    !end->version.len)
-		file_access_restore(ns, s);
+		comeback_op_failed(ns, s);
 	invalidate_parent_of(ns, s, persist_op_path(s));
 	if (s->kind == PERSIST_OP_MOVE)
 		invalidate_parent_of(ns, s, persist_op_to(s));
@@ -243,6 +243,9 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 	}
 	seen_op_ended(ns, s, end);
 	seen_inherit(ns, end->heir, end->was);
+	comeback_spared(ns, s, end->heir);
+	if (end->result == PERSIST_OP_DONE)
+		comeback_op_done(ns, s, end->version);
 	if (!exists)
 		condition_replaced_op_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
@@ -266,8 +269,6 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 			claim_ended(ns, slot, end);
 	} else if (end->result == PERSIST_OP_ABANDONED) {
 		show_unchanged(ns, s, end);
-	} else if (s->kind == PERSIST_OP_DELETE && mode_is_dir(s->mode)) {
-		file_access_dir_left(ns, s);
 	} else if (s->kind == PERSIST_OP_MOVE && exists &&
 		   !is_unpersisted(ns, slot) && inode_id(ns, slot) == s->id) {
 		if (persist_op_moves_spill(s))
@@ -411,8 +412,10 @@ static void apply_moved_conditions(struct namespace *ns,
 {
 	if (!namespace_has_format(ns, FORMAT_0_10))
 		return;
-	for (size_t i = 0; i < r->heirs.n; i++)
+	for (size_t i = 0; i < r->heirs.n; i++) {
 		seen_inherit(ns, r->heirs.at[i], r->inherited.at[i]);
+		comeback_spared(ns, s, r->heirs.at[i]);
+	}
 	if (s->kind != PERSIST_OP_MOVE)
 		return;
 	for (size_t i = 0; i < r->paths.n; i++) {

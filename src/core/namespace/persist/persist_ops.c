@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/acl_limits.h"
+#include "core/namespace/changes/comeback.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/conditions/seen_trees.h"
@@ -119,6 +120,7 @@ static struct persist_op *op_create_from(struct namespace *ns, uint32_t slot,
 		l = dirty_of(ns, link_primary(ns, slot));
 	if (l && kind == PERSIST_OP_PUT)
 		s->staged = l->staged;
+	comeback_op_created(ns, s, slot);
 	s->path_len = (uint16_t)path.len;
 	s->to_len = (uint16_t)to.len;
 	s->target_len = (uint16_t)c.target.len;

@@ -286,8 +286,16 @@ static int move_back(struct namespace *ns, const struct recover_record *r,
 	return keep_entry(ns, r, slot);
 }
 
+static bool is_in_file_system(const struct namespace *ns, uint32_t slot)
+{
+	const struct mount *m = mount_of(ns, slot);
+
+	return m->uri_len > 5 && !memcmp(at_ref(ns, m->uri), "file:", 5);
+}
+
 /* Returns the directory at a path whose removal was undone, or 0.  One that is
- * not known yet gets the attributes of its parent until it is listed. */
+ * not known yet gets the attributes of its parent until it is listed, unless
+ * its own were held. */
 static uint32_t restore_dir(struct namespace *ns, uint32_t mount,
 			    schema_bytes path)
 {
@@ -301,8 +309,11 @@ static uint32_t restore_dir(struct namespace *ns, uint32_t mount,
 	     at += name.len, dir = child) {
 		c = inode_content(ns, dir, version);
 		child = tree_child(ns, dir, name.ptr, name.len);
-		if (!child && may_be_stored(ns, dir))
+		if (!child && may_be_stored(ns, dir)) {
 			child = tree_add(ns, dir, name, &c);
+			file_access_found(ns, child,
+					  !is_in_file_system(ns, dir));
+		}
 		if (!child || !is_dir(ns, child) ||
 		    tree_is_mount_point(ns, child))
 			return 0;

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "core/namespace/changes/comeback.h"
 #include "core/namespace/changes/file_access.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/format.h"
@@ -566,8 +567,11 @@ void refusals_collided(struct namespace *ns, const struct persist_op *s,
 	const char *slash;
 	uint32_t dir;
 
-	if (!tree_has_space(ns, REFUSAL_SPACE, 0) ||
-	    !path_below_target(s, aside, &path))
+	if (!path_below_target(s, aside, &path))
+		return;
+	comeback_set_aside(ns, s, entry_moved_by(ns, s, below),
+			   path_bytes(&path));
+	if (!tree_has_space(ns, REFUSAL_SPACE, 0))
 		return;
 	log_create(ns);
 	log_add_as(ns, s, &cause, REFUSAL_COLLIDED, path_bytes(&path));

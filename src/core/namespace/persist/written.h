@@ -75,7 +75,8 @@ enum own_flags {
 	OWN_LINKED = 1 << 16,
 	/* A hard link is, or once was, below this directory. */
 	OWN_LINKS_BELOW = 1 << 17,
-	/* All higher bits hold the ATTR_GROWTH of the current version. */
+	/* All higher bits hold the ATTR_GROWTH of a file's current version, or
+	 * the bound of a directory (changes/access_bound.h). */
 	/* Set on directories until they are listed (unchecked.c).  ASSUMED: all
 	 * entries are known, unless the storage already had a directory of this
 	 * name.  MERGED: it was renamed to a name that could not be checked. */
@@ -475,6 +476,9 @@ static inline bool persist_op_covers(const struct persist_op *s)
 #define MOVES_SPILL 1
 /* Likewise for a delete: see `journal_only` in struct persist_op_view. */
 #define DELETES_NOTHING 2
+/* The move or delete of a directory has its bound (changes/access_bound.h) at
+ * this index of `staged.workers`. */
+#define OP_BOUND 0
 
 static inline bool persist_op_moves_spill(const struct persist_op *s)
 {
@@ -602,6 +606,11 @@ const struct persist_op *move_into(const struct namespace *ns, uint32_t mount,
 /* Returns the entry at this path of a mount, or 0 if none is known. */
 uint32_t entry_at(const struct namespace *ns, uint32_t mount,
 		  schema_bytes path);
+/* Applies all moves after the operation `s` to the path `p`.  Returns false if
+ * the result is too long. */
+bool storage_path_after_moves(const struct namespace *ns,
+			      const struct persist_op *s,
+			      struct storage_path *p);
 /* Takes `path` as it is after the operation `s`, applies all later moves, and
  * returns the entry at the result, or 0 if none is known. */
 uint32_t entry_after_moves(const struct namespace *ns,
@@ -633,9 +642,12 @@ size_t xattrs_size(const struct namespace *ns, const struct own *o);
 size_t xattrs_inherited_space(const struct namespace *ns, uint32_t dir);
 /* Gives a new entry its directory's default ACL, or else applies `umask`. */
 void xattrs_inherit(struct namespace *ns, uint32_t slot, uint32_t umask);
+/* As namespace_access_acl(), but also for an uncompared entry. */
+schema_bytes xattrs_access_acl(const struct namespace *ns, uint32_t slot);
 /* Gives a valid access ACL to an entry that has a struct own. */
 void xattrs_set_access_acl(struct namespace *ns, uint32_t slot,
 			   schema_bytes acl);
+void xattrs_drop_access_acl(struct namespace *ns, uint32_t slot);
 /* Updates the entry's ACL, if it has one, to match its mode. */
 void xattrs_follow_mode(struct namespace *ns, uint32_t slot);
 int set_xattr_apply(struct namespace *ns, const struct set_xattr_record *r,

@@ -1,5 +1,7 @@
 /* Adding and removing children: indexes and counts stay right. */
 
+#include "core/namespace/changes/access_bound.h"
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/tree/departed.h"
 #include "core/namespace/tree/index.h"
@@ -42,8 +44,9 @@ void tree_link(struct namespace *ns, uint32_t slot)
 		uncompared_child(ns, inode_at(ns, slot)->parent, name);
 
 	assert(!known);
-	/* The permissions of an earlier file no longer belong to this name. */
-	if (former && own_of(ns, former))
+	/* Older formats end the permissions of an earlier file here, although
+	 * its object may remain (changes/file_access.h). */
+	if (former && own_of(ns, former) && ns->image->version < FORMAT_0_10)
 		uncompared_drop(ns, former);
 	index_insert(ns, d, &p, slot);
 	d->n_children++;
@@ -85,11 +88,14 @@ void tree_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 	assert(!tree_leads_to_mount(ns, slot));
 	if (inode_at(ns, slot)->parent != dir)
 		departed_note_move(ns, slot);
+	if (is_dir(ns, slot))
+		bound_close(ns, slot, bound_in_force(ns, slot));
 	refusals_unshadow(ns, slot);
 	rename_log_add(ns, slot, dir);
 	tree_unlink(ns, slot);
 	inode_rename(ns, slot, dir, name);
 	tree_link(ns, slot);
+	file_access_arrived(ns, slot);
 }
 
 uint32_t tree_succeed(struct namespace *ns, uint32_t slot)

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/namespace/changes/access_bound.h"
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/persist/written.h"
 #include "core/namespace/server_times.h"
@@ -194,6 +195,9 @@ struct own *inode_own(struct namespace *ns, uint32_t slot)
 		o->ino = inode_id(ns, at);
 		if (ns->image->version >= FORMAT_0_9)
 			o->flags = OWN_ACCESS_FOUND;
+		if (ns->image->version >= FORMAT_0_10 &&
+		    mode_is_dir(shared->mode))
+			o->flags |= (uint32_t)BOUND_ALL << BOUND_SHIFT;
 		attrs_put(ns, i->attrs);
 		i->attrs = ref;
 	}

@@ -91,31 +91,65 @@ bool uncompared_drop(struct namespace *ns, uint32_t slot)
 	return true;
 }
 
-/* Whether a listing may have passed over a name whose permissions are here. */
-static bool uncompared_await_settling(const struct namespace *ns, uint32_t dir)
+/* Whether a listing may have passed over the object whose permissions are here.
+ * `ops` are those of the directory. */
+static bool uncompared_is_hidden(const struct namespace *ns, uint32_t held,
+				 const struct persist_ops_above *ops)
 {
-	const uint32_t node = persist_ops_above_dir(ns, dir).node;
+	const schema_bytes path = inode_name(ns, held);
+	schema_bytes name;
+	size_t at = 0;
+	uint32_t slot;
+
+	name.ptr = path_component(path.ptr, path.len, &at, &name.len);
+	if (ops->node && node_below(ns, ops->node, name))
+		return true;
+	if (ns->image->version < FORMAT_0_10)
+		return false;
+	slot = tree_child(ns, inode_at(ns, held)->parent, name.ptr, name.len);
+	return ops->covered ||
+	       (slot && (sums_of(ns, slot).kept ||
+			 (is_dir(ns, slot) && name.len == path.len)));
+}
+
+/* Returns the first entry from `name` on that holds permissions, and whose
+ * object is hidden or is not.  Returns 0 if there is none. */
+static uint32_t uncompared_next_held(const struct namespace *ns, uint32_t dir,
+				     schema_bytes name, bool hidden)
+{
+	const struct persist_ops_above ops = persist_ops_above_dir(ns, dir);
 	struct index_place p;
 	uint32_t slot;
 
-	index_seek(ns, uncompared_of(dir_of(ns, dir)), "", 0, &p);
-	for (; node && (slot = index_at(ns, &p)); index_step(&p)) {
-		schema_bytes name = inode_name(ns, slot);
-		size_t at = 0;
-
-		name.ptr = path_component(name.ptr, name.len, &at, &name.len);
-		if (own_of(ns, slot) && node_below(ns, node, name))
-			return true;
-	}
-	return false;
+	if (!own_of(ns, dir))
+		return 0;
+	index_seek(ns, uncompared_of(dir_of(ns, dir)), name.ptr, name.len, &p);
+	while ((slot = index_at(ns, &p)) &&
+	       (!own_of(ns, slot) ||
+		uncompared_is_hidden(ns, slot, &ops) != hidden))
+		index_step(&p);
+	return slot;
 }
 
 void uncompared_drop_all(struct namespace *ns, uint32_t dir)
 {
-	if (!uncompared_count(ns, dir) || uncompared_await_settling(ns, dir))
+	schema_bytes name = { "", 0 };
+	uint32_t slot;
+
+	if (!uncompared_count(ns, dir))
 		return;
-	cut_off(ns, uncompared_of(dir_of(ns, dir)));
-	reclaim(ns, RECLAIM_AT_ONCE);
+	if (!uncompared_next_held(ns, dir, name, true)) {
+		cut_off(ns, uncompared_of(dir_of(ns, dir)));
+		reclaim(ns, RECLAIM_AT_ONCE);
+		return;
+	}
+	for (unsigned n = 0;
+	     ns->image->version >= FORMAT_0_10 && n < RECLAIM_AT_ONCE &&
+	     (slot = uncompared_next_held(ns, dir, name, false));
+	     n++) {
+		uncompared_drop(ns, slot);
+		name = inode_name(ns, slot); /* A removed inode still has it. */
+	}
 }
 
 void uncompared_disown_all(struct namespace *ns, uint32_t dir)

@@ -47,7 +47,8 @@ uint32_t uncompared_take(struct namespace *ns, uint32_t dir, schema_bytes name,
 			 const struct content *c);
 /* Frees the entry and returns true if it is in the second index. */
 bool uncompared_drop(struct namespace *ns, uint32_t slot);
-/* For the end of a listing.  Frees nothing if that may have passed over a name
- * whose permissions are here; the directory is listed again then. */
+/* For the end of a listing.  If that may have passed over a name whose
+ * permissions are here, frees only other permissions, and none before
+ * FORMAT_0_10. */
 void uncompared_drop_all(struct namespace *ns, uint32_t dir);
 void uncompared_disown_all(struct namespace *ns, uint32_t dir);
