@@ -187,7 +187,7 @@ void storage_put(struct storage *s)
 static struct found found_of(const struct storage *s, const struct ufs_stat *st)
 {
 	const uint32_t type = st->mode & S_IFMT ? st->mode & S_IFMT : S_IFREG;
-	uint32_t bits = st->mode & 07777;
+	uint32_t bits = st->mode & 07777, mode;
 	/* With an owner, a file's permissions may really be 0. */
 	const bool no_owner = !bits && st->uid == UINT32_MAX;
 
@@ -195,9 +195,11 @@ static struct found found_of(const struct storage *s, const struct ufs_stat *st)
 		bits = type == S_IFDIR   ? s->modes.dir
 		       : type == S_IFLNK ? 0777
 					 : s->modes.file;
+	mode = type | (bits & ~s->look.umask) | (st->mode & ACL_LIMITS);
 	return (struct found){
-		.mode = type | (bits & ~s->look.umask) |
-			(st->mode & ACL_LIMITS),
+		/* Without an owner, the limits narrow only the mount's modes,
+		 * and not those that are set through acached. */
+		.mode = no_owner ? acl_limited_mode(mode) : mode,
 		.uid = st->uid == UINT32_MAX ? s->look.uid : st->uid,
 		.gid = st->gid == UINT32_MAX ? s->look.gid : st->gid,
 		.length = st->size,

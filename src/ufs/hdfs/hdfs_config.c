@@ -32,6 +32,7 @@ const char *const hdfs_option_names[] = {
 	"hdfs.token-file",
 	"hdfs.checksum",
 	"hdfs.by-name",
+	"hdfs.ignore-modes",
 	"hdfs.http-proxy-user",
 	HTTP_OPTION_NAMES("hdfs"), /* includes hdfs.proxy-user */
 	/* These override the same properties in the site files. */
@@ -396,7 +397,9 @@ int hdfs_config_read(struct hdfs_config *c, const struct ufs_options *o,
 		 ufs_option_bool(ufs_option_find(o, "hdfs.checksum"),
 				 &c->checksum, err) ||
 		 ufs_option_bool(ufs_option_find(o, "hdfs.by-name"),
-				 &c->by_name, err);
+				 &c->by_name, err) ||
+		 ufs_option_bool(ufs_option_find(o, "hdfs.ignore-modes"),
+				 &c->ignore_modes, err);
 	hdfs_site_close(&s.site);
 	if (failed && err)
 		err->code = -EINVAL;

@@ -22,8 +22,9 @@ struct hdfs_config {
 	char *proxy_user;
 	char *principal, *keytab_file, *ticket_cache;
 	char *token, *token_file;
-	bool checksum; /* include the file's checksum in its version */
-	bool by_name;  /* always read by path, never by inode number */
+	bool checksum;     /* include the file's checksum in its version */
+	bool by_name;      /* always read by path, never by inode number */
+	bool ignore_modes; /* Private entries get the mount's modes too. */
 };
 
 extern const char *const hdfs_option_names[];

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/acl_limits.h"
 #include "ufs/http/http_answer.h"
 
 enum {
@@ -50,6 +51,16 @@ bool hdfs_version_parse(const struct ufs_version *v, struct hdfs_version *out)
 	return !*at || *at == ':';
 }
 
+/* The accounts of HDFS are not those of the mount, so an entry is either open
+ * to all or private.  An ACL may deny anybody, and would cost a request. */
+static bool is_open_to_all(const json_t *status, const struct ufs_stat *st)
+{
+	const uint32_t needed = S_ISDIR(st->mode) ? 055 : 044;
+
+	return !json_object_get(status, "permission") ||
+	       ((st->hidden_mode & needed) == needed && !hdfs_has_acl(status));
+}
+
 bool hdfs_status_parse(const json_t *status, struct ufs_stat *st)
 {
 	const json_t *mtime = json_object_get(status, "modificationTime");
@@ -72,6 +83,8 @@ bool hdfs_status_parse(const json_t *status, struct ufs_stat *st)
 	st->erasure_coded = json_is_true(json_object_get(status, "ecBit"));
 	st->hidden_mode =
 		strtoul(text_in(status, "permission"), NULL, 8) & 01777;
+	if (!is_open_to_all(status, st))
+		st->mode |= ACL_DENIED;
 	if (mtime_ms > 0 && mtime_ms < INT64_MAX / 1000000)
 		st->mtime_ns = (uint64_t)mtime_ms * 1000000;
 	if (strcmp(type, "SYMLINK") != 0)

@@ -18,7 +18,13 @@ struct hdfs_version {
 bool hdfs_version_parse(const struct ufs_version *v,
 			struct hdfs_version *out) MUST_CHECK;
 
-/* Parses a FileStatus.  For a symlink, st->target points into `status`. */
+static inline bool hdfs_has_acl(const json_t *status)
+{
+	return json_is_true(json_object_get(status, "aclBit"));
+}
+
+/* Parses a FileStatus.  For a symlink, st->target points into `status`.  The
+ * mode has ACL_DENIED (base/acl_limits.h) unless everybody may read. */
 bool hdfs_status_parse(const json_t *status, struct ufs_stat *st) MUST_CHECK;
 
 /* Returns the hexadecimal checksum in a GETFILECHECKSUM response, or NULL. */

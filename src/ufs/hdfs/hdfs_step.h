@@ -64,11 +64,6 @@ static inline json_t *hdfs_step_status(struct http_step *s)
 	return json_object_get(hdfs_step_of(s)->call.document, "FileStatus");
 }
 
-static inline bool hdfs_has_acl(const json_t *status)
-{
-	return json_is_true(json_object_get(status, "aclBit"));
-}
-
 /* Starts a write operation.  http_write_end() frees it. */
 struct hdfs_write *hdfs_write_new(struct ufs *u, struct ufs_write *w,
 				  ufs_written_fn done);

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/acl_limits.h"
 #include "base/mem.h"
 #include "ufs/hdfs/hdfs_op.h"
 #include "ufs/hdfs/hdfs_read.h"
@@ -81,6 +82,14 @@ static void lookup_fetch_checksums(struct hdfs_lookup *l, unsigned count)
 	}
 }
 
+static void lookup_apply_options(struct hdfs_lookup *l)
+{
+	if (!l->op.session->config.ignore_modes)
+		return;
+	for (size_t i = 0; i < l->n_entries; i++)
+		l->entries[i].stat.mode &= ~ACL_DENIED;
+}
+
 /* ---- stat ---- */
 
 static int stat_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
@@ -93,6 +102,7 @@ static int stat_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
 	l->document = json_incref(c->document);
 	l->entries = mem_alloc(sizeof(*l->entries));
 	l->entries[l->n_entries++].stat = c->stat;
+	lookup_apply_options(l);
 	lookup_fetch_checksums(l, 1);
 	return 0;
 }
@@ -169,6 +179,7 @@ static int page_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
 				"the server returned the same page again");
 	}
 	l->more = c->more || l->n_entries < n;
+	lookup_apply_options(l);
 	lookup_fetch_checksums(l, CHECKSUMS_AT_ONCE);
 	return 0;
 }

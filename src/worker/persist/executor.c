@@ -161,6 +161,17 @@ static bool execution_is_refused(const struct execution *exec, int code)
 		(code == -EINVAL && ufs_is_temporary(exec->path)));
 }
 
+/* A mode without rights would stand for the mount's, also for a private file.
+ */
+static uint32_t mode_of_theirs(const struct ufs_stat *st)
+{
+	const bool is_private =
+		st->uid == UINT32_MAX && (st->mode & ACL_DENIED);
+
+	return acl_limited_mode(st->mode) |
+	       (is_private ? S_IRUSR | S_IWUSR : 0);
+}
+
 static void reply_end(struct execution *exec, int code, const struct err *err)
 {
 	const char *receipt = exec->new_receipt ? exec->new_receipt : "";
@@ -171,7 +182,7 @@ static void reply_end(struct execution *exec, int code, const struct err *err)
 			.version = { exec->version.bytes, exec->version.len },
 			.was = { exec->was.bytes, exec->was.len },
 			.has_attrs = exec->has_attrs,
-			.mode = acl_limited_mode(exec->theirs.mode),
+			.mode = mode_of_theirs(&exec->theirs),
 			.uid = exec->theirs.uid,
 			.gid = exec->theirs.gid,
 			.length = exec->theirs.size,

@@ -300,6 +300,36 @@ def test_a_staged_file_inherits_the_acl_of_its_target(storage, top, driver):
 
 
 @only("hdfs")
+def test_what_hdfs_denies_to_anybody_is_private(storage, top, cluster):
+    mount, server = storage.writable(top, storage.port), storage.server
+    modes = {"open": "644", "own": "600", "team": "640", "barred": "644"}
+    for name, permission in modes.items():
+        server.put(f"{top}/{name}", b"x", permission=permission)
+    server.call("PUT", top + "/barred", "MODIFYACLENTRIES",
+                aclspec="user:eve:---")
+    server.call("PUT", top + "/d", "MKDIRS", permission="750")
+    server.call("PUT", top + "/own", "SETOWNER", owner="writer")
+    cluster.start_writable()
+    cluster.fs("mount", "--writable", "/m", *mount.words())
+    cluster.fs("mount", "/all",
+               *mount.but({"hdfs.ignore-modes": "true"}).words())
+
+    def shown(point):
+        return [os.stat(cluster.at(point, name)).st_mode & 0o777
+                for name in (*modes, "d")]
+    assert shown("m") == [0o644, 0o600, 0o600, 0o600, 0o700]
+    assert shown("all") == [0o644] * 4 + [0o755]
+    with open(cluster.at("m", "own"), "w") as f:
+        f.write("new")
+    cluster.fs("persist", "/m")
+    assert server.status(top + "/own")["permission"] == "600"
+    os.chmod(cluster.at("m", "own"), 0o640)
+    cluster.fs("persist", "/m")
+    cluster.fs("ls", "-f", "/m")
+    assert shown("m")[1] == 0o640
+
+
+@only("hdfs")
 def test_a_staged_file_never_gets_another_group(storage, top, driver):
     driver.put("d/g", b"x")
     driver.must("publish", "d/g", **driver.stage("d/g", b"new"))

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/acl_limits.h"
 #include "ufs/hdfs/hdfs_response.h"
 
 static json_t *file_status(json_int_t number)
@@ -64,6 +65,30 @@ static void an_invalid_entry_fails_its_page(void **state ATTR_UNUSED)
 	assert_false(is_page("length", json_string("1"), 0));
 	assert_false(is_page("modificationTime", json_null(), 0));
 	assert_false(is_page("pathSuffix", json_integer(1), 0));
+}
+
+static bool is_private(const char *type, const char *permission, bool has_acl)
+{
+	json_t *status = file_status(1);
+	struct ufs_stat st;
+
+	json_object_set_new(status, "type", json_string(type));
+	json_object_set_new(status, "permission", json_string(permission));
+	json_object_set_new(status, "aclBit", json_boolean(has_acl));
+	assert_true(hdfs_status_parse(status, &st));
+	json_decref(status);
+	return !(acl_limited_mode(st.mode | 0777) & 077);
+}
+
+static void an_entry_is_private_unless_all_may_read(void **state ATTR_UNUSED)
+{
+	assert_false(is_private("FILE", "644", false));
+	assert_false(is_private("DIRECTORY", "1777", false));
+	assert_true(is_private("FILE", "640", false));
+	assert_true(is_private("FILE", "604", false));
+	assert_true(is_private("FILE", "0", false));
+	assert_true(is_private("FILE", "644", true));
+	assert_true(is_private("DIRECTORY", "744", false));
 }
 
 static void unrelated_json_is_rejected(void **state ATTR_UNUSED)
@@ -128,6 +153,7 @@ static void messages_omit_stack_trace_and_token(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(the_longest_version_fits_and_is_read_back),
 	  TEST(an_invalid_entry_fails_its_page),
+	  TEST(an_entry_is_private_unless_all_may_read),
 	  TEST(unrelated_json_is_rejected),
 	  TEST(only_hdfs_exceptions_give_enoent),
 	  TEST(messages_omit_stack_trace_and_token))
