@@ -50,6 +50,7 @@ CI_MODULES = (
     "metadata/test_opening_by_path.py",
     "operations/test_released*.py",
     "persist/*",
+    "read/test_across_files.py",
     "read/test_pager.py",
     "security/*",
     "storage/test_azure_l*.py",

@@ -213,18 +213,19 @@ static uint64_t run_room(const struct tree_run *run)
 
 /* The start of a large file comes before the files that follow it, and the
  * worker reads ahead from there.  A program may want only a few tensors of its
- * last file of weights, so those get nothing from their predecessors. */
+ * last file of weights.  So those get one piece, and hold up their successors
+ * until half is read. */
 static void run_note_reading(struct tree_ahead *t, struct tree_run *run,
 			     struct tree_file *f)
 {
-	const uint64_t to =
-		least(f->asked + run->credit.bytes, TREE_AHEAD_BYTES);
+	const uint64_t start = f->is_weights ? PIECE_MIN : TREE_AHEAD_BYTES;
+	const uint64_t to = least(f->asked + run->credit.bytes, start);
 
 	run->reserved = tree_file_is_large(f) ? f->length - f->read : 0;
+	if (run->reserved)
+		run_charge(run, f, tree_file_extend(t, f, to));
 	if (f->is_weights && run->reserved > f->length / 2)
 		run->reserved = TREE_AHEAD_BYTES;
-	else if (!f->is_weights && run->reserved)
-		run_charge(run, f, tree_file_extend(t, f, to));
 }
 
 /* Returns whether all of the last guess is requested. */

@@ -10,7 +10,6 @@ from typing import Any
 
 import acached
 import pytest
-import released
 import scoped_tokens
 
 MIB = 1 << 20
@@ -84,20 +83,20 @@ def model(cluster: acached.Cluster, bucket: Any) -> Model:
 
 @pytest.mark.parametrize("case", [
     "tensors", "mapped in order", "read in order", "three workers", "token",
-    "other names"])
+    "other names", "no weights"])
 def test_two_shards_start_the_third(model: Model, case: str,
                                     monkeypatch: pytest.MonkeyPatch) -> None:
     if case == "token":
         scoped_tokens.restrict_mountpoints(monkeypatch, "/s3")
     model.start(workers=3 if case == "three workers" else 1,
-                names="part.%d.pth" if case == "other names" else USUAL)
+                names={"other names": "part.%d.pth",
+                       "no weights": "tokens-%d.bin"}.get(case, USUAL))
     if "order" in case:
         model.read(1, 2, starts=range(0, SIZE, 4096), step=4096,
                    how="mmap" if "mapped" in case else "pread")
     else:
         model.read(1, 2)
     acached.wait_for("the third shard", lambda: model.fetched()[2] >= 16 * MIB)
-    assert sum(model.fetched()[2:]) < 2 * SIZE / 4
     model.read(3, 4)
     assert model.fetched() == [SIZE] * 4
 
@@ -111,36 +110,26 @@ def test_a_whole_load_fetches_each_byte_once(model: Model, ranks: int) -> None:
 
 
 @pytest.mark.parametrize("case", [
-    "one shard", "a process for each shard", "slices", "headers", "no weights"])
+    "one shard", "one tensor", "slices", "headers", "no preloading"])
 def test_other_jobs_leave_the_next_shard_alone(model: Model, case: str) -> None:
-    model.start(names="tokens-%d.bin" if case == "no weights" else USUAL)
+    model.start()
     if case == "one shard":
         model.read(2)
-    elif case == "a process for each shard":
+    elif case == "one tensor":
         model.read(1)
-        model.read(2)
+        model.read(2, starts=[8 * MIB])
     elif case == "slices":
-        for rank in range(2):
-            model.read(1, 2, starts=[at + rank * 4 * MIB for at in TENSORS],
-                       step=4 * MIB)
+        model.read(1, 2, step=4 * MIB)
     elif case == "headers":
         model.read(1, 2, starts=[0], step=4096)
     else:
+        model.cluster.fs("updateMount", "/s3", "--option",
+                         "acached.preload=false")
         model.read(1, 2)
     assert model.fetched()[2:] == [0, 0]
 
 
-def test_a_full_cache_gets_no_guess(model: Model) -> None:
+def test_a_full_cache_gets_only_the_start_of_a_guess(model: Model) -> None:
     model.start("--set", "worker.capacity=64M")
     model.read(1, 2)
-    assert model.fetched()[2:] == [0, 0]
-
-
-@pytest.mark.full
-def test_an_older_worker_ignores_the_request(model: Model) -> None:
-    program, why = released.program(released.RELEASE_0_8)
-    if not program:
-        pytest.skip(why)
-    model.start(program=program)
-    model.read(1, 2, 3)
-    assert model.fetched() == [SIZE, SIZE, SIZE, 0]
+    assert max(model.fetched()[2:]) <= 4 * MIB

@@ -514,8 +514,8 @@ static void weights_pay_for_their_own_file(void **state ATTR_UNUSED)
 				least(4 * mib, 1000) * MIB, 8 * mib * MIB);
 	}
 	read_part(THREAD, first + 1, 8 * MIB);
-	assert_int_equal(w.nodes[first + 1].asked + w.nodes[first + 2].asked,
-			 0);
+	assert_int_equal(w.nodes[first + 1].asked, 16 * MIB);
+	assert_int_equal(w.nodes[first + 2].asked, 0);
 	read_whole(THREAD, first + 1);
 	assert_in_range(w.nodes[first + 2].asked, 240 * MIB, TREE_AHEAD_BYTES);
 }

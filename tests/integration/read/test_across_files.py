@@ -1,0 +1,173 @@
+"""Read-ahead across small files, with requests counted at the proxy."""
+
+import collections
+import http.client
+import os
+import random
+
+import acached
+import pytest
+import scoped_tokens
+
+SIZE = 8 << 10
+FILES = 240
+
+
+class Tree:
+    def __init__(self, cluster, bucket):
+        self.cluster, self.bucket, self.proxy = cluster, bucket, bucket.proxy
+        self.contents = {}
+
+    def put(self, names, size=SIZE):
+        s3 = http.client.HTTPConnection(self.bucket.server.endpoint[7:])
+        for name in names:
+            self.contents[name] = random.randbytes(size)
+            s3.request("PUT", "/%s/%s" % (self.bucket.name, name),
+                       self.contents[name])
+            response = s3.getresponse()
+            assert (response.status, response.read()) == (200, b"")
+        s3.close()
+        return names
+
+    def start(self, *options, workers=2, worker=(), fuse=()):
+        self.master = self.cluster.master_node(
+            "--set", "master.http=127.0.0.1:0")
+        self.workers = [self.cluster.worker_node("w%d" % i, *worker)
+                        for i in range(workers)]
+        self.cluster.wait_workers(workers)
+        self.cluster.mount_s3("/s3", self.bucket.name, self.proxy.endpoint,
+                              *("--option=" + o for o in options))
+        self.cluster.fs("ls", "-R", "/s3")
+        self.fuse = self.cluster.fuse_node("fuse", *fuse)
+
+    def read(self, names, size=-1):
+        for name in names:
+            with open(self.fuse.at("s3", name), "rb", buffering=0) as f:
+                data = f.read(size)
+            assert data and self.contents[name].startswith(data)
+
+    def gets(self):
+        self.cluster.wait_idle()
+        return collections.Counter(
+            entry[1].split("/", 2)[2] for entry in self.proxy.log("get"))
+
+    def wait_fetched(self, names):
+        acached.wait_for("%d files are fetched" % len(names),
+                         lambda: self.gets().keys() >= set(names))
+
+    def follow(self, names, lead=12):
+        """Reads all, and requires each to be fetched early, except at first."""
+        self.read(names[:lead])
+        while lead < len(names):
+            self.wait_fetched(names[:2 * lead])
+            self.read(names[lead:2 * lead])
+            lead *= 2
+
+    def guessed(self):
+        return sum(w.metrics()["acached_guessed_files_total"]
+                   for w in self.workers)
+
+    def listings(self):
+        return self.master.metrics("master").get(
+            'acached_rpc_calls_served_total{call="list"}', 0)
+
+
+@pytest.fixture
+def tree(cluster, bucket):
+    return Tree(cluster, bucket)
+
+
+def hashed(top="set"):
+    return sorted("%s/%016x.jpg" % (top, random.Random(i).getrandbits(64))
+                  for i in range(FILES))
+
+
+ORDERS = {
+    "names": (hashed(), 1),
+    "numbers": (["set/%d.jpg" % i for i in range(FILES)], 1),
+    "every fourth": (hashed(), 4),
+    "folders": (["set/c%02d/%d.jpg" % divmod(i, 5) for i in range(FILES)], 1),
+}
+
+
+@pytest.mark.parametrize("order", ORDERS)
+def test_files_in_order_are_fetched_early_and_once(tree, order):
+    names, step = ORDERS[order]
+    tree.put(names + ["unread/%d.jpg" % i for i in range(5)])
+    tree.start()
+    tree.follow(names[::step])
+    assert tree.gets() == collections.Counter(names[::step])
+
+
+@pytest.mark.parametrize("case", ["dataset", "token", "full cache", "limit"])
+def test_other_setups_read_ahead_too(tree, case, monkeypatch):
+    if case == "token":
+        scoped_tokens.restrict_mountpoints(monkeypatch, "/s3")
+    names = tree.put(hashed(), 200 << 10 if case == "full cache" else SIZE)
+    tree.start(*["acached.background-requests=2"] * (case == "limit"),
+               worker=("--set", "worker.capacity=16M") * (case == "full cache"),
+               fuse=("-o", "dataset") * (case == "dataset"))
+    tree.follow(names)
+    assert tree.gets() == collections.Counter(names)
+
+
+def test_a_job_that_stops_has_fetched_at_most_three_times_as_much(tree):
+    names = tree.put(hashed())
+    tree.start()
+    tree.read(names[:20])
+    tree.wait_fetched(names[:50])
+    assert tree.gets().keys() <= set(names[:60])
+
+
+def test_guesses_keep_to_the_limit_on_background_requests(tree):
+    names = tree.put(hashed())
+    tree.start("acached.background-requests=4")
+    tree.proxy.inject(*({"fault": "stall", "key": n} for n in names[40:100]))
+    tree.read(names[:40])
+    acached.wait_for("four requests are held", lambda: tree.proxy.held() >= 4)
+    tree.read(names[:40])
+    assert tree.proxy.held() == 4
+    tree.proxy.release()
+
+
+@pytest.mark.parametrize("case", ["headers", "stat", "off", "never"])
+def test_what_fetches_nothing_ahead(tree, case):
+    names = tree.put(hashed()[:60], 200 << 10)
+    control = tree.put(hashed("x")[:60])
+    tree.start()
+    if case == "off":
+        tree.cluster.mount_s3("/s3/off", tree.bucket.name, tree.proxy.endpoint,
+                              "--option=acached.preload=false")
+        tree.contents |= {"off/" + n: tree.contents[n] for n in names}
+    elif case == "never":
+        tree.cluster.fs("setReplication", "--max", "0", "/s3/set")
+    if case == "stat":
+        assert all(os.stat(tree.fuse.at("s3", n)).st_size for n in names[:30])
+    else:
+        tree.read(["off/" * (case == "off") + n for n in names[:30]],
+                  4096 if case == "headers" else -1)
+    tree.follow(control, lead=24)
+    assert tree.gets().keys() == {*control, *names[:30 * (case != "stat")]}
+
+
+def test_a_warm_epoch_lists_nothing(tree):
+    names = tree.put(hashed())
+    tree.start()
+    tree.follow(names)
+    before = tree.listings(), tree.guessed()
+    tree.read(names)
+    assert (tree.listings(), tree.guessed()) == before
+
+
+def test_a_failed_guess_troubles_nobody(tree):
+    names = tree.put(hashed())
+    tree.start()
+    tree.proxy.inject({"fault": "status", "status": 403, "key": names[30],
+                       "code": "InvalidObjectState"})
+    tree.read(names[:15])
+    tree.wait_fetched(names[30:31])
+    tree.read(names[15:30])
+    tree.follow(names[31:], lead=48)
+    assert tree.gets()[names[30]] == 1
+    assert not [line for line in tree.cluster.log_text().splitlines()
+                if names[30] in line and "warn" in line.lower()]
