@@ -72,7 +72,9 @@ static void probe_rewind(struct tree_run *run, const struct tree_path *first,
 {
 	struct tree_probe *p = &run->probe;
 
-	*p = (struct tree_probe){ p->first, p->middle, p->last };
+	*p = (struct tree_probe){ .first = p->first,
+				  .middle = p->middle,
+				  .last = p->last };
 	tree_cursor_close(&run->cursor);
 	for (unsigned i = run->scope + 1; i-- > 0; top.step = 0)
 		tree_cursor_push(&run->cursor, first->dirs[i], first->names[i],
@@ -173,9 +175,10 @@ static void probe_start(struct tree_ahead *t, const struct tree_file *first,
 	run->dir_access = last->dir_access;
 	run->since = excess(first->opened_at, REORDERED);
 	run->credit.names = PROBE_NAMES;
-	run->probe = (struct tree_probe){ first->path.id,
-					  middle ? middle->path.id : 0,
-					  last->path.id };
+	run->probe =
+		(struct tree_probe){ .first = first->path.id,
+				     .middle = middle ? middle->path.id : 0,
+				     .last = last->path.id };
 	probe_rewind(run, &first->path, scope ? n : (struct numbering){ 0 });
 	if (!scope)
 		run->probe.fallback = n;

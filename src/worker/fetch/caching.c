@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
@@ -26,6 +27,19 @@ static bool is_cached_soon(const struct fetch *fetch)
 	       loop_now_ms(fetcher->loop) < touched_ms + PERSISTED_MS;
 }
 
+/* In a full cache, a miss evicts unread guesses, each of which then causes
+ * another miss.  So a guess stays in memory unless there is room to spare. */
+static bool has_room_for_guess(const struct fetch *fetch)
+{
+	const struct fetcher *fetcher = fetch->file->fetcher;
+	struct store_totals t;
+
+	store_totals(fetcher->store, &t);
+	return store_preload_room(fetcher->store, &fetch->file->rules) >
+	       fetcher->fetches.filling +
+		       least(t.capacity / 2, fetcher->prefetch.max_bytes);
+}
+
 enum outcome caching_outcome(const struct fetch *fetch)
 {
 	const struct fetcher *fetcher = fetch->file->fetcher;
@@ -43,6 +57,8 @@ enum outcome caching_outcome(const struct fetch *fetch)
 		return OUTCOME_UNPERSISTED;
 	if (fetcher->env->stopping)
 		return OUTCOME_NEW;
+	if (fetch_is_guess(fetch) && !has_room_for_guess(fetch))
+		return OUTCOME_NOT_ADMITTED;
 	/* Pending writes occupy memory, and readers do not wait for them.  If
 	 * the disk is slower than the source, the excess is not cached; pinned
 	 * files get twice the allowance.  A load waits for the disk, unless the

@@ -29,6 +29,12 @@ bool fetch_is_read(const struct fetch *fetch)
 	return false;
 }
 
+bool fetch_is_guess(const struct fetch *fetch)
+{
+	return fetch->preload && !fetch->background && !fetch->load &&
+	       !fetch->use.read_ms;
+}
+
 bool fetch_is_background(const struct fetch *fetch)
 {
 	const struct fetch_wait *wait;

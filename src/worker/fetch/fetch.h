@@ -143,6 +143,8 @@ void fetch_get(struct fetch *fetch);
 struct block_id fetch_block(const struct fetch *fetch);
 /* Returns whether a reader is waiting for the fetch. */
 bool fetch_is_read(const struct fetch *fetch);
+/* Returns whether it is for a guess of read-ahead that nobody has read yet. */
+bool fetch_is_guess(const struct fetch *fetch);
 /* Returns whether a load job started the fetch and no client waits for it. */
 bool fetch_is_background(const struct fetch *fetch);
 /* Returns whether an uncached range has stayed in memory for longer than such

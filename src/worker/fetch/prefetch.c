@@ -170,6 +170,7 @@ static void prefetch_call_guess(struct prefetch_call *a)
 		struct fetch *fetch = fetch_start(f, from, a->len, 0);
 
 		fetch->preload = true;
+		fetch->fill.purpose = STORE_FOR_PRELOAD;
 		from = readahead_first_missing(f, fetch->end, a->len);
 	}
 }

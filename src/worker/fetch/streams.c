@@ -484,7 +484,8 @@ void streams_note_outcome(const struct fetch *fetch, bool cached)
 	struct file *f = fetch->file;
 	struct list *l;
 
-	f->fetcher->streams.refusing = !cached;
+	if (!fetch_is_guess(fetch))
+		f->fetcher->streams.refusing = !cached;
 	if (cached)
 		streams_release_cached(fetch);
 	while (cached && fetch->len == f->length &&

@@ -41,8 +41,8 @@ static struct tree_entry entry_of(uint64_t id)
 {
 	const struct node *n = &w.nodes[id];
 
-	return (struct tree_entry){ id,        n->length, n->name,
-				    n->access, n->is_dir, n->is_cached };
+	return (struct tree_entry){ id,        n->length,    n->name, n->access,
+				    n->is_dir, n->is_cached, 0 };
 }
 
 static bool on_locate(void *owner ATTR_UNUSED, uint64_t id,
