@@ -710,6 +710,9 @@ void fetch_offer_again(struct fetch *fetch)
 	list_push_back(&fetcher->fetches.active, &fetch->queue);
 	fetches_hold(fetcher);
 	fetch_set_state(fetch, FETCH_ARRIVED);
+	/* A guess that was only kept has not been counted as refused yet. */
+	if (was_read_after_preload(fetch) && !fetch->background)
+		fetch->outcome = OUTCOME_NEW;
 	fetch->kept_until_ms = 0;
 	fetch->was_offered_again = true;
 	fetch_fill(fetch);
