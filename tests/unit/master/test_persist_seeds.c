@@ -282,7 +282,7 @@ static void run_seeds(void **state, unsigned first, unsigned last)
 static void the_bucket_converges_to_the_namespace(void **state)
 {
 	/* These have found faults. */
-	static const unsigned more[] = { 27, 37, 125, 404, 506, 556 };
+	static const unsigned more[] = { 27, 37, 43, 125, 404, 506, 556 };
 	const char *given = getenv("PERSIST_SEEDS");
 	unsigned first = 1, last = 8;
 	char *comma;

@@ -29,7 +29,8 @@ enum fact {
 	FACT_LISTED,
 	FACT_NAME, /* A move takes the file along in any version. */
 	FACT_MOVED,
-	FACT_COPY, /* of one version of the source */
+	FACT_COPY,         /* of one version of the source */
+	FACT_KNOWN_SOURCE, /* The file's entry has followed such a copy. */
 };
 
 /* Both structs are stored in checkpoints, so their layout must not change. */
@@ -477,6 +478,21 @@ static bool removal_has_listed(const struct namespace *ns,
 	return !unlisted && !inv->reclaiming && !inv->has_gaps;
 }
 
+/* Whether the file's entry has taken the version of the copy. */
+static bool entry_knows_copy(const struct namespace *ns,
+			     const struct copied_file *file)
+{
+	const uint32_t slot = entry_moved_by(ns, file->move, file->below);
+	char buf[VERSION_MAX];
+	schema_bytes known;
+
+	if (!slot || is_dir(ns, slot))
+		return false;
+	known = seen_stored_version(ns, slot, buf);
+	return known.len == file->version.len &&
+	       !memcmp(known.ptr, file->version.ptr, known.len);
+}
+
 void seen_tree_moved(struct namespace *ns, const struct copied_file *file,
 		     schema_bytes to)
 {
@@ -486,9 +502,16 @@ void seen_tree_moved(struct namespace *ns, const struct copied_file *file,
 	const bool was_seen =
 		!inv || inv->unlisted ||
 		version_is_known(ns, inv, hash_path(0, file->below), file->was);
+	/* A removal may know only the copy that this one replaces. */
+	const bool repeats_known =
+		inv && fact_holds(ns, inv, hash_source(file), FACT_KNOWN_SOURCE,
+				  no_version);
 	struct storage_path p;
 	uint64_t path;
 
+	if (inv && file->version.len && entry_knows_copy(ns, file))
+		fact_add(ns, inv, hash_source(file), FACT_KNOWN_SOURCE,
+			 no_version);
 	if (inv) {
 		fact_add(ns, inv, hash_path(0, file->below), FACT_MOVED,
 			 no_version);
@@ -502,7 +525,7 @@ void seen_tree_moved(struct namespace *ns, const struct copied_file *file,
 		return;
 	inv = follow_object(ns, s, &p, &path);
 	if (inv && file->version.len &&
-	    (version_is_known(ns, inv, path, file->was) ||
+	    (repeats_known || version_is_known(ns, inv, path, file->was) ||
 	     (was_seen && !removal_has_listed(ns, inv, &p))))
 		version_add(ns, inv, path, file->version);
 }
