@@ -380,6 +380,11 @@ const char *http_client_host(const struct http_exchange *ex)
 	return http_peer(ex->conn);
 }
 
+uint64_t http_connection_id(const struct http_exchange *ex)
+{
+	return (uintptr_t)ex->conn;
+}
+
 void http_head_copy(struct http_head *h, const struct http_exchange *ex)
 {
 	http_head_fill(h, ex->conn, &ex->request);

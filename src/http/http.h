@@ -137,6 +137,8 @@ const char *http_header(const struct http_exchange *ex, const char *name);
 const char *http_argument(const struct http_exchange *ex, const char *name);
 /* The client's numeric host.  Only in the handler, before it returns. */
 const char *http_client_host(const struct http_exchange *ex);
+/* Differs between the connections that are open at one time. */
+uint64_t http_connection_id(const struct http_exchange *ex);
 
 struct http_pair {
 	const char *name, *value;

@@ -19,6 +19,10 @@
 #define JOB_S3_ROOT "/.s3"
 
 #define JOB_S3_INTERVAL_OPTION "acached.sync.interval"
+/* Options of --s3 that are for the mounts of the buckets, not for the driver.
+ */
+#define JOB_S3_PRELOAD_OPTION  "acached.preload"
+#define JOB_S3_REQUESTS_OPTION "acached.background-requests"
 
 enum job_s3_counter {
 	JOB_S3_READS, /* from the cache */

@@ -38,9 +38,15 @@ enum claim_wish {
  * get one on them, as `wish` says.  The holder of a `claim` accepts any answer
  * that is not older than it.
  *
+ * `is_guess` means that no program has asked for the object yet.  The call then
+ * fails with -EPERM if the object must not be preloaded, with -EALREADY if it
+ * is left to others, and with -EBUSY at the mount's limit of background
+ * requests.
+ *
  * Reply:
  * - `claim`: if it is not 0, the other fields are empty.
  * - `rechecked`: the call has waited for a check of an answer of this term.
+ * - `uncached`: no worker has any of the object, as far as the leader can tell.
  * - `headers`: those of a HEAD, with a NUL after each name and value.
  * - `age_ms`: the time since the storage was asked.
  * - `dirs`: the ids from the object's directory up to the mount point.  The
@@ -56,7 +62,8 @@ enum claim_wish {
 	F(u64, from)           \
 	F(u64, to)             \
 	F(u32, wish)           \
-	F(u64, claim)
+	F(u64, claim)          \
+	F(bool, is_guess)
 #define FIND_OBJECT_REPLY(F) \
 	F(attr, attr)        \
 	F(bytes, headers)    \
@@ -64,7 +71,8 @@ enum claim_wish {
 	F(u64_array, dirs)   \
 	F(u64, leased)       \
 	F(u64, claim)        \
-	F(bool, rechecked)
+	F(bool, rechecked)   \
+	F(bool, uncached)
 
 /* An object as a response has shown it.  `version` is empty if it is missing,
  * and `modified_s` is 0 if the response has no time.  Only `report_claim` has
@@ -99,14 +107,16 @@ enum claim_wish {
 /* Gives the home worker bytes of a file that the caller has read from the
  * storage.  They are whole pages of FILL_PAGE, apart from the file's last one.
  * `opens` marks the first call for a read.  The reply comes when the bytes are
- * cached, or have been declined. */
+ * cached, or have been declined.  With `is_guess`, no program has read them.
+ * They then take only free or idle space, or stay in memory for a while. */
 #define FILL_PAGE  (128u << 10)
 #define FILL_BYTES (512u << 10) /* of one call, which crosses no multiple */
 #define FILL_REQUEST(F) \
 	F(u64, id)      \
 	F(u64, offset)  \
 	F(bytes, bytes) \
-	F(bool, opens)
+	F(bool, opens)  \
+	F(bool, is_guess)
 #define FILL_REPLY(F) F(bool, cached)
 
 #define OBJECT_CALLS(C)                                             \

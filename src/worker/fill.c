@@ -1,6 +1,8 @@
 /*
  * Serves the `fill` call: caches bytes that a job's gateway has read from the
  * storage (wire/objects.h).  They count as a read that has missed the cache.
+ * The bytes of a guess become a fetch instead, which keeps them in
+ * memory if the store has no space to spare.
  *
  * Failures: bytes that cannot be cached are declined, and a later read fetches
  * them.
@@ -29,6 +31,7 @@ struct fill_call {
 	struct file_wait info;
 	struct mount_wait mount;
 	struct store_req store;
+	struct fetch_wait guess;
 	struct timer retry;
 	unsigned retries;
 };
@@ -108,6 +111,36 @@ static void fill_write(struct timer *t)
 	store_fill(c->w->env.store, &c->store, fill_on_written);
 }
 
+static void fill_on_guess_settled(struct fetch_wait *wait, int code,
+				  const struct err *err ATTR_UNUSED)
+{
+	struct fill_call *c = container_of(wait, struct fill_call, guess);
+	const struct store_req *s = &c->store;
+
+	fill_end(c, code,
+		 store_present(c->w->env.store, s->file, s->offset, s->len) >=
+			 s->len);
+}
+
+static void fill_begin(struct fill_call *c)
+{
+	const uint64_t at = c->req->offset;
+	struct fetch *fetch;
+
+	if (!c->req->is_guess) {
+		fill_write(&c->retry);
+	} else if (fetch_find(c->file, at) ||
+		   store_present(c->w->env.store, c->file->id, at, 1)) {
+		fill_on_guess_settled(&c->guess, 0, NULL);
+	} else {
+		fetch = fetch_start_given(c->file, at, c->req->bytes);
+		fetch->key = c->store.key;
+		c->guess.ahead = true;
+		c->guess.done = fill_on_guess_settled;
+		fetch_wait(fetch, &c->guess, UINT64_MAX);
+	}
+}
+
 /* The gateway has compared the version of its response with the file's. */
 static void fill_on_mount(struct mount_wait *wait, struct open_mount *m,
 			  int code ATTR_UNUSED,
@@ -122,7 +155,7 @@ static void fill_on_mount(struct mount_wait *wait, struct open_mount *m,
 			mount_pool_key(m, f->path, &f->version, f->length);
 	if (m)
 		mount_put(m);
-	fill_write(&c->retry);
+	fill_begin(c);
 }
 
 static void fill_count(const struct fill_call *c)
@@ -161,7 +194,8 @@ static void fill_on_info(struct file_wait *wait, int code,
 		fill_end(c, code ? code : -EINVAL, false);
 		return;
 	}
-	fill_count(c);
+	if (!c->req->is_guess)
+		fill_count(c);
 	if (f->dropped || f->rules.never || env->stopping ||
 	    !env_is_lasting_home(env, fill_block(c))) {
 		fill_end(c, 0, false);
@@ -184,7 +218,7 @@ static void fill_on_info(struct file_wait *wait, int code,
 	if (store_pool(env->store) >= 0)
 		mount_get(&c->w->mounts, &c->mount, f->mount);
 	else
-		fill_write(&c->retry);
+		fill_begin(c);
 }
 
 void serve_fill(void *role, struct rpc_call *call, const void *request)

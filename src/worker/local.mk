@@ -51,6 +51,7 @@ libworker_a_SOURCES += %D%/fetch/sources/broadcast.c %D%/fetch/sources/broadcast
 libworker_a_SOURCES += %D%/fetch/sources/draft.c %D%/fetch/sources/draft.h
 libworker_a_SOURCES += %D%/fetch/sources/duplicates.c %D%/fetch/sources/duplicates.h
 libworker_a_SOURCES += %D%/fetch/sources/former_homes.c %D%/fetch/sources/former_homes.h
+libworker_a_SOURCES += %D%/fetch/sources/given.c %D%/fetch/sources/given.h
 libworker_a_SOURCES += %D%/fetch/sources/own_store.c %D%/fetch/sources/own_store.h
 libworker_a_SOURCES += %D%/fetch/sources/peer.c %D%/fetch/sources/peer.h
 libworker_a_SOURCES += %D%/fetch/sources/peer_pools.c %D%/fetch/sources/peer_pools.h

@@ -211,8 +211,15 @@ static void cached_on_found(struct api_request *req, int code,
 
 	if (!code)
 		object = *(const struct find_object_reply *)reply;
+	if (object.claim || object.uncached)
+		job_ahead_note_miss(j);
 	if (object.claim) {
 		job_first_read(j, object.claim);
+		return;
+	}
+	if (j->guess) {
+		j->guess->code = code;
+		j->guess->worker_file = object.attr.id;
 		return;
 	}
 	if (code || job_must_ask_storage(j)) {
@@ -255,6 +262,7 @@ void job_cached_ask(struct job_request *j)
 	struct api_request *req = &j->s3.base;
 	struct find_object_request find = job_cached_question(j);
 
+	find.is_guess = j->guess != NULL;
 	job_first_wish(j, &find);
 	if (job_must_ask_storage(j) && find.wish != CLAIM_ALWAYS) {
 		job_forward(j);
@@ -297,6 +305,8 @@ void job_read_or_forward(struct job_request *j)
 			job_has_method(j, "GET") ? "GetObject" : "HeadObject";
 		req->path = job_path_of(j, view, j->s3.at.key);
 	}
+	if (req->path && job_has_method(j, "GET"))
+		job_ahead_note_request(j);
 	if (!req->path)
 		job_forward(j);
 	else if (view)

@@ -279,10 +279,9 @@ static void outdate_add(struct job_request *j, const char *path,
 	o->objects[o->n++] = seen;
 }
 
-void job_note_key(void *request, const char *key, const char *etag,
+void job_note_key(struct job_request *j, const char *key, const char *etag,
 		  int64_t modified_s)
 {
-	struct job_request *j = request;
 	const char *bare =
 		api_request_own(&j->s3.base, mem_str(etag + (etag[0] == '"')));
 	const struct seen_object seen = {

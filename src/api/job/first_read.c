@@ -18,6 +18,8 @@
  * other readers stop waiting for the claim.  If the cache stalls it, the rest
  * is only relayed.
  *
+ * A guess (ahead.c) has no client, and ends at any failure.
+ *
  * Each event changes the state and calls first_step().
  *
  * Failures: the client gets the storage's own AccessDenied, 404 and 412.  After
@@ -159,6 +161,7 @@ void job_first_wish(struct job_request *j, struct find_object_request *find)
 	if (j->first || job_clock_ms(j) < j->bucket->claims_from_ms ||
 	    (is_head && job_clock_ms(j) < j->bucket->head_claims_from_ms) ||
 	    (view && (is_head || view->has_options)) ||
+	    (j->guess && !j->guess->may_claim) ||
 	    !first_body_has_memory(j->shared))
 		find->wish = CLAIM_NEVER;
 	else
@@ -290,7 +293,7 @@ static bool first_on_body(struct http_req *r, const void *data, size_t len)
 static void first_on_ended(struct api_request *req, int code ATTR_UNUSED,
 			   const void *reply ATTR_UNUSED)
 {
-	job_of(req)->shared->report->filling--;
+	job_of(req)->shared->report->filling -= !job_of(req)->guess;
 }
 
 static struct report_claim_request first_report(const struct job_first *f)
@@ -408,6 +411,8 @@ static void first_on_filled(struct client_fill *fill)
 {
 	struct job_first *f = container_of(fill, struct job_first, fill);
 
+	if (f->job->guess && fill->is_declined)
+		f->job->guess->worker_file = fill->id;
 	f->cache = CACHE_FILLED;
 	if (f->is_relaying) {
 		first_body_close(&f->detached);
@@ -435,6 +440,7 @@ static void first_fill(struct job_first *f)
 		.bytes = b->buf + (from - b->offset),
 		.len = (size_t)(to - from),
 		.continues = f->fill.len > 0,
+		.is_guess = f->job->guess != NULL,
 		.done = first_on_filled,
 	};
 	client_fill(f->req->api->client, &f->fill);
@@ -582,8 +588,10 @@ static void first_on_object_outdated(struct api_request *req,
 	if (!first_is_long(f) && f->body.offset + f->body.size < f->body.end)
 		loop_timer_start(req->api->loop, &f->tick, TICK_MS,
 				 first_on_tick);
-	if (job_cached_select(j, first_bytes_of(&f->headers),
-			      f->object.length)) {
+	if (j->guess) {
+		f->client = CLIENT_DONE;
+	} else if (job_cached_select(j, first_bytes_of(&f->headers),
+				     f->object.length)) {
 		f->next = j->read.offset;
 		f->end = j->read.offset + j->read.len;
 	} else {
@@ -771,7 +779,10 @@ static void first_on_done(struct http_req *r, int rv)
 		first_step(f);
 		return;
 	}
-	if (!rv && !has_moved && first_is_refused(f)) {
+	if (j->guess && !has_moved) {
+		j->guess->code = -EIO;
+		first_end_claim(f, false);
+	} else if (!rv && !has_moved && first_is_refused(f)) {
 		if (a->status != 403)
 			job_note_key(j, j->s3.at.key, a->etag, a->mtime_s);
 		job_outdate(j, first_on_error_outdated);
@@ -861,7 +872,7 @@ void job_first_read(struct job_request *j, uint64_t claim)
 		.payload = j->keys.access_key ? S3_EMPTY_SHA256 : NULL,
 		.keys = j->keys.access_key ? &j->keys : NULL,
 	};
-	j->shared->report->filling++;
+	j->shared->report->filling += !j->guess;
 	api_request_hold(req);
 	job_pool_check(j, from, to, first_on_checked);
 }

@@ -376,6 +376,17 @@ static void forward_on_response_end(struct api_body_source *s)
 
 /* ---- outdating the cache ---- */
 
+static void forward_on_listing(void *job, const struct keys_listing *page)
+{
+	for (size_t i = 0; i < page->n_objects; i++) {
+		const struct keys_object *o = &page->objects[i];
+
+		if (!o->noncurrent)
+			job_note_key(job, o->key, o->etag, o->mtime_s);
+	}
+	job_ahead_note_listing(job, page);
+}
+
 static void forward_note_keys(struct job_forward *f)
 {
 	const struct http_answer *a = &f->out.request.http.answer;
@@ -391,7 +402,7 @@ static void forward_note_keys(struct job_forward *f)
 	if (f->req->changes || forward_has(f, "versionId"))
 		return;
 	if (!key[0] && f->state == FORWARD_ENDED)
-		s3_relay_read_listing(&f->data, job_note_key, f->job);
+		s3_relay_read_listing(&f->data, forward_on_listing, f->job);
 	else if (key[0] && !f->streams &&
 		 (a->etag[0] || a->status == 404 || a->status == 412))
 		job_note_key(f->job, key, a->etag, a->mtime_s);

@@ -4,7 +4,8 @@
  * service.c admits a request.  cached.c answers a plain GetObject from the
  * cache, and first_read.c gets an object that is new to the cache.  forward.c
  * sends all else to the storage, including each read that the cache cannot
- * answer for any reason.  coherence.c keeps the two in agreement.
+ * answer for any reason.  coherence.c keeps the two in agreement.  ahead.c
+ * fetches the objects that follow in the program's own listings.
  */
 #pragma once
 
@@ -30,10 +31,12 @@ struct job_shared {
 	_Atomic uint64_t first_bytes; /* in the buffers of first_body.c */
 	struct ufs_option *options;   /* of every bucket */
 	unsigned n_options;
+	unsigned n_driver_options; /* They come first. */
 	struct job_view *views;
 	size_t n_views;
 	struct job_s3_report *report;
 	struct job_known *known;
+	struct job_ahead *ahead;
 	struct job_pool *pool; /* NULL unless the job shares its files */
 };
 
@@ -64,6 +67,12 @@ struct job_request {
 		schema_bytes headers;
 		uint64_t offset, len, length;
 	} read;
+	struct {
+		uint64_t id; /* 0 unless it reads an object of a listing */
+		uint64_t connection;
+		uint64_t uncounted; /* bytes, until the response is sent */
+	} listed;
+	struct job_guess *guess; /* NULL if a client has sent the request */
 	struct job_first *first;
 	struct job_pool_check *pool_check;
 	struct job_persist *persist;
@@ -179,6 +188,28 @@ void job_first_wish(struct job_request *j, struct find_object_request *find);
 /* Asks the storage under this claim, and sends the response. */
 void job_first_read(struct job_request *j, uint64_t claim);
 
+/* ---- ahead.c ---- */
+
+/* A GetObject that no client has sent.  It gets no response. */
+struct job_guess {
+	struct job_request job;
+	struct ahead_fetch *fetch;
+	bool may_claim; /* The object is short. */
+	int code;       /* of `find_object`; -EIO if the storage has failed */
+	/* The file, if a worker has yet to fetch its bytes or to keep them. */
+	uint64_t worker_file;
+};
+
+struct job_ahead *job_ahead_new(void);
+/* Remembers the objects of a listing that the storage has sent to a client. */
+void job_ahead_note_listing(struct job_request *j,
+			    const struct keys_listing *page);
+/* A client's plain GetObject may use the cache. */
+void job_ahead_note_request(struct job_request *j);
+/* These ignore all other requests. */
+void job_ahead_note_miss(struct job_request *j);
+void job_ahead_note_sent(struct api_request *req);
+
 /* ---- forward.c: it sends the response ---- */
 
 void job_forward(struct job_request *j);
@@ -199,7 +230,7 @@ void job_persist(struct job_request *j, const char *keys, size_t len,
 
 /* Notes a key that the request has written, or that its response shows with
  * this ETag ("" if it may be missing) and time (0 or less if there is none). */
-void job_note_key(void *request, const char *key, const char *etag,
+void job_note_key(struct job_request *j, const char *key, const char *etag,
 		  int64_t modified_s);
 /* Reports the keys that were noted since the last call.  Fails if the cluster
  * may still serve an older version of one. */

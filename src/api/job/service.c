@@ -190,7 +190,7 @@ static int job_find_bucket(struct job_gateway *g, struct job_request *j)
 	const char *name = j->s3.at.bucket;
 	const struct ufs_env env = { .loop = g->api->loop,
 				     .options = g->shared->options,
-				     .n_options = g->shared->n_options };
+				     .n_options = g->shared->n_driver_options };
 	struct s3_relay *relay;
 	struct job_bucket *b;
 	struct err err;
@@ -278,7 +278,10 @@ static void job_request_close(struct api_request *req)
 static void job_serve(void *state, struct http_exchange *ex)
 {
 	static const struct api_request_kind kind = {
-		&job_s3_service, sizeof(struct job_request), job_request_close
+		.service = &job_s3_service,
+		.size = sizeof(struct job_request),
+		.close = job_request_close,
+		.sent = job_ahead_note_sent,
 	};
 	struct job_gateway *g = state;
 	struct job_request *j = api_request_begin(g->api, ex, &kind);
@@ -291,6 +294,7 @@ static void job_serve(void *state, struct http_exchange *ex)
 	api_response_header(&j->s3.base, "X-Content-Type-Options", "%s", "");
 	j->shared = g->shared;
 	j->signer = g->signer;
+	j->listed.connection = http_connection_id(ex);
 	j->s3.at.bucket = api_request_own(&j->s3.base, mem_strn(path, len));
 	j->s3.at.key = path + len + (path[len] == '/');
 	if (job_check_client(j, ex) || job_parse_signature(j) ||
@@ -319,12 +323,15 @@ static const char *job_next_word(char **rest)
 
 static void job_read_option(struct job_shared *s, char **rest)
 {
+	const char *key = job_next_word(rest);
+	const bool is_own = job_is_among(key, JOB_S3_PRELOAD_OPTION
+					 " " JOB_S3_REQUESTS_OPTION " ");
+	const unsigned at = is_own ? s->n_options : s->n_driver_options++;
 	struct ufs_option *o;
 
-	s->options = mem_resize(s->options, s->n_options + 1, sizeof(*o));
-	o = &s->options[s->n_options++];
-	o->key = job_next_word(rest);
-	o->value = job_next_word(rest);
+	o = s->options = mem_resize(s->options, s->n_options + 1, sizeof(*o));
+	memmove(o + at + 1, o + at, (s->n_options++ - at) * sizeof(*o));
+	o[at] = (struct ufs_option){ key, job_next_word(rest) };
 }
 
 static void job_read_variable(struct job_shared *s)
@@ -393,6 +400,7 @@ static void *job_open(struct api *api, const struct http *server,
 	g = job_share(NULL, api);
 	g->shared->report = report;
 	g->shared->known = job_known_new();
+	g->shared->ahead = job_ahead_new();
 	g->shared->pool = job_pool_open(api->env->state_dir);
 	job_read_variable(g->shared);
 	return g;

@@ -31,7 +31,8 @@ static void api_request_free(struct api_request *req)
 {
 	struct request_cleanup *o;
 
-	api_account_request(req);
+	if (req->ex)
+		api_account_request(req);
 	if (req->kind->close)
 		req->kind->close(req);
 	while ((o = req->owned)) {
@@ -40,7 +41,8 @@ static void api_request_free(struct api_request *req)
 		free(o);
 	}
 	http_head_close(&req->head);
-	req->api->active_requests--;
+	if (req->ex)
+		req->api->active_requests--;
 	free(req);
 }
 
@@ -127,6 +129,8 @@ static void on_over(void *owner, struct http_exchange *ex ATTR_UNUSED,
 
 	req->over = true;
 	req->complete = complete;
+	if (complete && req->kind->sent)
+		req->kind->sent(req);
 	end_sink(req, -ECONNRESET);
 	if (!req->filling)
 		end_source(req);
@@ -147,6 +151,19 @@ void *api_request_begin(struct api *api, struct http_exchange *ex,
 	http_head_copy(&req->head, ex);
 	http_stream(ex, &stream, req);
 	api->active_requests++;
+	return req;
+}
+
+void *api_request_begin_internal(struct api *api, const struct http_head *head,
+				 const struct api_request_kind *kind)
+{
+	struct api_request *req = mem_alloc(kind->size);
+
+	req->api = api;
+	req->kind = kind;
+	req->head = *head;
+	req->holds = 1;
+	req->over = true;
 	return req;
 }
 
@@ -304,7 +321,7 @@ void api_request_run(struct api_request *req, struct client_operation operation,
 static bool begin_response(struct api_request *req, unsigned status,
 			   struct api_body_source *source)
 {
-	assert(!req->status);
+	assert(req->ex && !req->status);
 	req->status = status;
 	req->sink = NULL;
 	req->source = source;

@@ -27,6 +27,8 @@ struct api_request_kind {
 	size_t size;
 	/* Optional; called before the request is freed. */
 	void (*close)(struct api_request *req);
+	/* Optional; called when all of the response has been sent. */
+	void (*sent)(struct api_request *req);
 };
 
 /* Receives a request body.  The caller keeps it valid until `ended` runs or the
@@ -95,6 +97,12 @@ struct api_request {
  * with its own fields zeroed. */
 void *api_request_begin(struct api *api, struct http_exchange *ex,
 			const struct api_request_kind *kind);
+
+/* The same for work that no client has asked for, and that the process does not
+ * wait for when it stops.  The request takes over `head`.  It is abandoned from
+ * the start, gets no response and is not recorded.  The caller releases it. */
+void *api_request_begin_internal(struct api *api, const struct http_head *head,
+				 const struct api_request_kind *kind);
 
 /* True if the client has disconnected or the process is stopping.  Long-running
  * work should then stop. */

@@ -192,9 +192,11 @@ static void request_close(struct api_request *req)
 
 static void gateway_serve(void *state, struct http_exchange *ex)
 {
-	static const struct api_request_kind kind = { &s3_service,
-						      sizeof(struct s3_request),
-						      request_close };
+	static const struct api_request_kind kind = {
+		.service = &s3_service,
+		.size = sizeof(struct s3_request),
+		.close = request_close,
+	};
 	struct s3_gateway *f = state;
 	struct s3_request *s = api_request_begin(f->api, ex, &kind);
 	uint64_t id = f->requests++;

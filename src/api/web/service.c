@@ -222,7 +222,9 @@ static void close_request(struct api_request *req)
 static void web_serve(void *state, struct http_exchange *ex)
 {
 	static const struct api_request_kind kind = {
-		&web_service, sizeof(struct web_request), close_request
+		.service = &web_service,
+		.size = sizeof(struct web_request),
+		.close = close_request,
 	};
 	struct web *web = state;
 	struct web_request *r = api_request_begin(web->api, ex, &kind);

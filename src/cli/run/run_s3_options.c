@@ -10,9 +10,12 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "cli/text.h"
+#include "launch/job_s3.h"
 #include "runtime/config/textfile.h"
 #include "runtime/secrets/secret.h"
 #include "ufs/s3/s3_config.h"
+
+enum { REQUESTS_MAX = 1000000 }; /* as the master accepts */
 
 /* Free the result with split_free(), before `words`. */
 static struct ufs_option *split_options(const struct run_words *words)
@@ -36,6 +39,28 @@ static void split_free(struct ufs_option *at)
 	free(at);
 }
 
+/* The master would refuse a wrong value only at the first read, unnoticed. */
+static int run_s3_check_key(const char *key, const char *value, struct err *err)
+{
+	const struct ufs_option given = { key, value };
+	unsigned n;
+
+	if (strcmp(key, JOB_S3_PRELOAD_OPTION) == 0)
+		return strcmp(value, "true") == 0 || strcmp(value, "false") == 0
+			       ? 0
+			       : err_set(err, -EINVAL,
+					 "%s=%s: expected true or false", key,
+					 value);
+	if (strcmp(key, JOB_S3_REQUESTS_OPTION) == 0)
+		return strcmp(value, "unlimited") == 0
+			       ? 0
+			       : ufs_option_number(&given, REQUESTS_MAX, "", &n,
+						   err);
+	return ufs_option_is_known(&ufs_s3, key)
+		       ? 0
+		       : err_set(err, -EINVAL, "s3:// has no option %s", key);
+}
+
 static int run_s3_take_line(struct run_words *options, char *line,
 			    struct places *places, const char *place,
 			    struct err *err)
@@ -50,8 +75,8 @@ static int run_s3_take_line(struct run_words *options, char *line,
 		return err_set(
 			err, -EINVAL,
 			"expected KEY=VALUE on each line of an option file");
-	if (!ufs_option_is_known(&ufs_s3, key))
-		return err_set(err, -EINVAL, "s3:// has no option %s", key);
+	if (run_s3_check_key(key, value, err))
+		return err->code;
 	if (option_proxy_has_login(key, strlen(key), value, strlen(value)))
 		return err_set(err, -EINVAL, "%s " OPTION_PROXY_HAS_LOGIN, key);
 	if (option_uri_has_secret(value, strlen(value)))

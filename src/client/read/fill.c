@@ -11,10 +11,12 @@
 #define ANSWER_MS timeout_scaled(5000)
 
 static void fill_on_reply(struct cluster_call *call, int code,
-			  const void *reply ATTR_UNUSED)
+			  const void *reply)
 {
 	struct client_fill *fill = container_of(call, struct client_fill, call);
 
+	fill->is_declined |=
+		code || !((const struct fill_reply *)reply)->cached;
 	if (code || fill->sent == fill->len)
 		fill->done(fill);
 	else
@@ -31,6 +33,7 @@ void client_fill(struct client *c, struct client_fill *fill)
 			   MIN(fill->len - fill->sent,
 			       FILL_BYTES - offset % FILL_BYTES) },
 		.opens = !fill->sent && !fill->continues,
+		.is_guess = fill->is_guess,
 	};
 	const struct cluster_call_options how = {
 		.target = CLUSTER_HOME,

@@ -9,7 +9,9 @@ struct client_fill {
 	/* Whole pages of FILL_PAGE, apart from the last one of the file. */
 	const char *bytes;
 	size_t len;
-	bool continues; /* An earlier fill has counted this read. */
+	bool continues;   /* An earlier fill has counted this read. */
+	bool is_guess;    /* No program has asked for the bytes yet. */
+	bool is_declined; /* Set if some bytes have not been cached. */
 	/* The bytes may not have been cached, for example in a full cache. */
 	void (*done)(struct client_fill *fill);
 

@@ -45,6 +45,7 @@ void objects_init(struct objects *o, struct loader *loader, const char *file)
 	};
 	map_init(&o->checks);
 	map_init(&o->claims);
+	map_init(&o->guesses);
 	map_init(&o->accounts);
 	map_init(&o->slow);
 }
@@ -54,6 +55,8 @@ void objects_close(struct objects *o)
 	assert(!o->checks.used && !o->scans);
 	objects_end_claims(o);
 	map_close(&o->claims);
+	assert(!o->guesses.used);
+	map_close(&o->guesses);
 	answers_close(&o->answers);
 	objects_clear_accounts(o);
 	map_close(&o->checks);

@@ -23,7 +23,8 @@ struct claim {
 	struct objects *objects;
 	struct claim *next; /* on the same object */
 	uint64_t number, path, from, to, asked_us;
-	bool keys_only;
+	uint32_t mount;
+	bool keys_only, is_guess;
 	struct object_race race;
 	struct timer expiry;
 	struct list waiters;
@@ -44,6 +45,34 @@ static struct claim *claim_find(const struct objects *o, schema_bytes path,
 	return c;
 }
 
+size_t objects_count_guesses(const struct objects *o, uint32_t mount)
+{
+	const size_t *n = map_get(&o->guesses, mount);
+
+	return n ? *n : 0;
+}
+
+static void claim_begin_guess(const struct claim *c)
+{
+	struct map *guesses = &c->objects->guesses;
+	size_t *n = map_get(guesses, c->mount);
+
+	if (!n) {
+		n = mem_alloc(sizeof(*n));
+		map_put(guesses, c->mount, n);
+	}
+	++*n;
+}
+
+static void claim_end_guess(const struct claim *c)
+{
+	struct map *guesses = &c->objects->guesses;
+	size_t *n = map_get(guesses, c->mount);
+
+	if (!--*n)
+		free(map_remove(guesses, c->mount));
+}
+
 static void claim_end(struct timer *t)
 {
 	struct claim *c = container_of(t, struct claim, expiry);
@@ -55,12 +84,15 @@ static void claim_end(struct timer *t)
 	*at = c->next;
 	if (first)
 		map_put(&c->objects->claims, c->path, first);
+	if (c->is_guess)
+		claim_end_guess(c);
 	loop_timer_stop(t);
 	loader_tell(&c->waiters, 0, NULL, &(struct loader_found){ 0 });
 	free(c);
 }
 
-uint64_t objects_claim(struct objects *o, const struct find_object_request *req)
+uint64_t objects_claim(struct objects *o, const struct find_object_request *req,
+		       uint32_t mount)
 {
 	struct loop *loop = o->loader->o.loop;
 	struct claim *c = mem_alloc(sizeof(*c));
@@ -71,8 +103,12 @@ uint64_t objects_claim(struct objects *o, const struct find_object_request *req)
 		.from = req->from,
 		.to = req->to,
 		.asked_us = loop_clock_us(loop),
+		.mount = mount,
 		.keys_only = req->keys_only,
+		.is_guess = req->is_guess,
 	};
+	if (c->is_guess)
+		claim_begin_guess(c);
 	/* The clock keeps a restarted leader from repeating a number. */
 	if (!o->last_claim)
 		o->last_claim = c->asked_us;

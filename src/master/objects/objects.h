@@ -18,6 +18,7 @@ struct objects {
 	struct map checks; /* in flight, by the hash of the path */
 	struct map claims; /* lists, by the same hash */
 	uint64_t last_claim;
+	struct map guesses;  /* the number of claims for guesses, by mount */
 	struct map accounts; /* of listing_check.c, by directory */
 	struct map slow;     /* the mounts whose last check is overdue */
 	unsigned scans;      /* in flight */
@@ -62,8 +63,10 @@ bool objects_contradict(struct objects *o, const struct seen_object *seen,
 			bool written);
 
 /* Returns the number of a new claim.  Later claims have higher numbers. */
-uint64_t objects_claim(struct objects *o,
-		       const struct find_object_request *req);
+uint64_t objects_claim(struct objects *o, const struct find_object_request *req,
+		       uint32_t mount);
+/* Counts the mount's claims that no program has asked for. */
+size_t objects_count_guesses(const struct objects *o, uint32_t mount);
 /* Returns false if no claim with a number up to `last` overlaps the request's
  * bytes.  Otherwise w->done is called when one of them ends. */
 bool objects_await_claim(struct objects *o,

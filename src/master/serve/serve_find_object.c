@@ -6,6 +6,10 @@
  * answer, and starts over.  If the bytes must come from the storage too, it
  * replies with a claim instead, so that one request gets both.
  *
+ * A gateway's guess follows the rules of preloading.  Under a limit of
+ * background requests it gets a claim or nothing, since only claims are
+ * counted.
+ *
  * Failures: after any error the gateway forwards the read.  While a storage is
  * slow, an older answer of this term serves for a fully cached object.
  */
@@ -17,6 +21,7 @@
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/server_times.h"
+#include "master/metadata/own_options.h"
 #include "master/serve/serve.h"
 
 enum {
@@ -36,7 +41,8 @@ struct find_op {
 	const struct find_object_request *req;
 	uint64_t began_us;
 	unsigned steps, checks;
-	uint64_t last_claim; /* at its first wait for one, or 0 */
+	unsigned guesses_max; /* of the mount; 0 unless it limits this call */
+	uint64_t last_claim;  /* at its first wait for one, or 0 */
 	bool is_overdue, found_change, rechecked;
 	struct loader_wait wait;
 	struct timer timer;
@@ -72,6 +78,19 @@ static void find_continue(struct find_op *op, int code)
 		find_step(op);
 }
 
+/* Workers may not have reported the bytes of a recent claim yet. */
+static bool find_lacks_holder(const struct find_op *op,
+			      const struct inode_view *v,
+			      const struct kept_answer *a)
+{
+	uint32_t holder;
+
+	return (op->checks ||
+		op->began_us >= a->asked_us + REPORT_MS * UINT64_C(1000)) &&
+	       v->length &&
+	       !holders_get(&op->term->o.reports->holders, v->id, &holder, 1);
+}
+
 static void find_reply(struct find_op *op, struct inode_view v,
 		       struct kept_answer *a)
 {
@@ -83,6 +102,7 @@ static void find_reply(struct find_op *op, struct inode_view v,
 		.headers = answer_headers(a),
 		.dirs.at = dirs,
 		.rechecked = op->rechecked,
+		.uncached = find_lacks_holder(op, &v, a),
 	};
 
 	if (op->began_us > a->asked_us)
@@ -184,12 +204,15 @@ static bool find_await_claim(struct find_op *op)
 	return true;
 }
 
-static int find_claim(struct find_op *op)
+static int find_claim(struct find_op *op, const struct object_place *at)
 {
-	const struct find_object_reply reply = {
-		.claim = objects_claim(&op->term->objects, op->req),
-	};
+	struct objects *o = &op->term->objects;
+	struct find_object_reply reply = { 0 };
 
+	if (op->guesses_max &&
+	    objects_count_guesses(o, at->dir.mount) >= op->guesses_max)
+		return -EBUSY;
+	reply.claim = objects_claim(o, op->req, at->dir.mount);
 	find_end(op, 0, &reply);
 	return 0;
 }
@@ -305,18 +328,20 @@ static int find_file(struct find_op *op, const struct object_place *at)
 	if (a && !a->headers_len && a->id == at->entry.id)
 		return -ENODATA;
 	if (!a || !find_matches(op, at, a))
-		return find_may_claim(op, at, a) ? find_claim(op)
+		return find_may_claim(op, at, a) ? find_claim(op, at)
 						 : find_check(op, at, false);
 	if (!a->id)
 		a->id = at->entry.id;
 	is_cached = find_is_cached(op, a);
+	if (is_cached && op->req->is_guess)
+		return -EALREADY;
 	has_fallback =
 		is_cached && a->asked_us && at->entry.id && op->req->max_age_ms;
 	if (op->is_overdue && has_fallback) {
 		map_put(&o->slow, at->dir.mount, o);
 	} else if (!find_is_recent(op, a, is_cached)) {
 		if (find_may_claim(op, at, a))
-			return find_claim(op);
+			return find_claim(op, at);
 		op->rechecked |= a->asked_us != 0;
 		if (is_cached && !map_get(&o->checks, a->path) && !op->checks)
 			objects_note_miss(o, at, op->req->max_age_ms);
@@ -359,12 +384,36 @@ static int find_directory(struct find_op *op, const struct object_place *at)
 	if (op->req->keys_only && a && !a->headers_len && !a->id)
 		return -ENODATA;
 	if ((!a || !a->asked_us) && find_may_claim(op, at, a))
-		return find_claim(op);
+		return find_claim(op, at);
 	if (op->req->keys_only)
 		return find_learn(op, at, NULL);
 	resolve_start(&op->resolve, &t->loader, at->path.ptr, at->path.len,
 		      false, find_on_resolved);
 	return 0;
+}
+
+/* A guess waits for no claim, whose holder fetches the object anyway. */
+static int find_admit_guess(struct find_op *op, const struct object_place *at)
+{
+	const struct term *t = op->term;
+	const struct own_options options =
+		own_options_of(tree(op), at->dir.mount);
+
+	op->guesses_max = options.background_requests;
+	if (!options.preload ||
+	    rules_of(t, at->entry.id ? &at->entry : &at->dir).never)
+		return -EPERM;
+	return map_get(&t->objects.claims, answer_hash(op->req->path))
+		       ? -EALREADY
+		       : 0;
+}
+
+static int find_limited_guess(struct find_op *op, const struct object_place *at)
+{
+	const struct kept_answer *a = answers_find(&op->term->objects.answers,
+						   answer_hash(op->req->path));
+
+	return find_may_claim(op, at, a) ? find_claim(op, at) : -EALREADY;
 }
 
 static int find_at(struct find_op *op, const struct object_place *at)
@@ -379,7 +428,9 @@ static int find_at(struct find_op *op, const struct object_place *at)
 	if (op->req->keys_only)
 		map_put(&t->loader.unlisted, at->dir.mount, t);
 	if (op->req->wish == CLAIM_ALWAYS)
-		return find_claim(op);
+		return find_claim(op, at);
+	if (op->guesses_max)
+		return find_limited_guess(op, at);
 	if (find_await_claim(op))
 		return 0;
 	if (at->entry.id || at->path.len == op->req->path.len)
@@ -394,6 +445,8 @@ static void find_step(struct find_op *op)
 					  : objects_locate(&op->term->objects,
 							   op->req->path, &at);
 
+	if (!rv && op->req->is_guess)
+		rv = find_admit_guess(op, &at);
 	if (!rv)
 		rv = find_at(op, &at);
 	if (rv)

@@ -295,19 +295,13 @@ bool s3_relay_describe(const struct s3_relay *r,
 }
 
 void s3_relay_read_listing(const struct text *body,
-			   void (*each)(void *owner, const char *key,
-					const char *etag, int64_t modified_s),
+			   void (*take)(void *owner,
+					const struct keys_listing *page),
 			   void *owner)
 {
 	struct s3_xml *x = s3_xml_new();
 
-	if (relay_parse(x, body) == S3_ROOT_LISTING) {
-		const struct keys_listing *l = s3_xml_listing(x);
-
-		for (size_t i = 0; i < l->n_objects; i++)
-			if (!l->objects[i].noncurrent)
-				each(owner, l->objects[i].key,
-				     l->objects[i].etag, l->objects[i].mtime_s);
-	}
+	if (relay_parse(x, body) == S3_ROOT_LISTING)
+		take(owner, s3_xml_listing(x));
 	s3_xml_free(x);
 }

@@ -9,6 +9,7 @@
 #include "codec/s3_sign.h"
 #include "codec/text.h"
 #include "ufs/http/http_client.h"
+#include "ufs/http/keys.h"
 #include "ufs/s3/s3_answer.h"
 #include "ufs/s3/s3_credentials.h"
 #include "ufs/s3/s3_verify.h"
@@ -78,8 +79,8 @@ bool s3_relay_describe(const struct s3_relay *r,
 		       const struct s3_answer *s3_headers, const char *encoding,
 		       struct s3_relay_object *out);
 
-/* Calls `each` for the current objects, if `body` is a listing. */
+/* Calls `take` if `body` is a listing.  The page is valid during the call. */
 void s3_relay_read_listing(const struct text *body,
-			   void (*each)(void *owner, const char *key,
-					const char *etag, int64_t modified_s),
+			   void (*take)(void *owner,
+					const struct keys_listing *page),
 			   void *owner);

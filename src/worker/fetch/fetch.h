@@ -100,6 +100,7 @@ struct fetch {
 	struct tried_location tried;
 
 	/* The state of each source.  A draft needs none between its reads. */
+	const char *given;     /* see fetch_start_given() */
 	bool own_store_is_due; /* The file has moved since the last check. */
 	struct broadcast_source broadcast;
 	struct peer_search peers;
@@ -114,7 +115,7 @@ struct fetch {
 	struct file_wait lookup;      /* in FETCH_LOCATING */
 	struct store_req fill;
 	struct timer forget; /* expiry, in FETCH_KEPT */
-	/* Ends a delay, or retries a write to a full store. */
+	/* Ends a delay, takes `given`, or retries a write to a full store. */
 	struct timer again;
 	unsigned fills; /* writes that found the store full */
 };

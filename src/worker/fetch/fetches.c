@@ -371,11 +371,10 @@ static void on_delayed(struct timer *t)
 }
 
 static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
-			       uint32_t instead_of, bool background, bool exact)
+			       uint32_t instead_of, bool exact)
 {
 	struct fetch *fetch = mem_alloc(sizeof(*fetch));
 	struct fetcher *fetcher = f->fetcher;
-	uint64_t delay_ms;
 
 	choose_range(f, at, end, exact, &fetch->offset, &fetch->end);
 	assert(at >= fetch->offset && at < fetch->end);
@@ -386,7 +385,6 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	fetch->refs = 1;
 	fetch->len = (size_t)(fetch->end - fetch->offset);
 	fetch->instead_of = instead_of;
-	fetch->background = background;
 	fetch->relayed =
 		!env_is_home(fetcher->env, fetch_block(fetch), instead_of);
 	fetch->cancelled = fetcher->fetches.stopped;
@@ -394,7 +392,16 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	list_init(&fetch->queue);
 	list_push_back(&f->fetches, &fetch->link);
 	fetches_hold(fetcher);
-	delay_ms = scans_delay_ms(fetcher, &f->rules, fetch->len);
+	return fetch;
+}
+
+static struct fetch *fetch_submit(struct fetch *fetch, bool background)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	const uint64_t delay_ms =
+		scans_delay_ms(fetcher, &fetch->file->rules, fetch->len);
+
+	fetch->background = background;
 	if (delay_ms && !fetch->cancelled) {
 		list_push_back(&fetcher->fetches.delayed, &fetch->queue);
 		loop_timer_start(fetcher->loop, &fetch->again, delay_ms,
@@ -408,18 +415,29 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 			  uint32_t instead_of)
 {
-	return fetch_new(f, at, end, instead_of, false, false);
+	return fetch_submit(fetch_new(f, at, end, instead_of, false), false);
 }
 
 struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end)
 {
-	return fetch_new(f, at, end, 0, true, false);
+	return fetch_submit(fetch_new(f, at, end, 0, false), true);
 }
 
 struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
 				uint32_t instead_of)
 {
-	return fetch_new(f, at, end, instead_of, false, true);
+	return fetch_submit(fetch_new(f, at, end, instead_of, true), false);
+}
+
+struct fetch *fetch_start_given(struct file *f, uint64_t at, schema_bytes bytes)
+{
+	struct fetch *fetch = fetch_new(f, at, at + bytes.len, 0, true);
+
+	assert(fetch->offset == at && fetch->len <= bytes.len);
+	fetch->given = bytes.ptr;
+	fetch->preload = true;
+	fetch->fill.purpose = STORE_FOR_PRELOAD;
+	return fetch_submit(fetch, false);
 }
 
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,

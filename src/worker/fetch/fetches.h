@@ -54,6 +54,10 @@ struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end);
 /* Like fetch_start(), but does not extend the range to all of a small file. */
 struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
 				uint32_t instead_of);
+/* The same for a guess whose bytes the caller already has.  `at` is the start
+ * of a page.  The bytes must stay valid until the fetch wakes its waiters. */
+struct fetch *fetch_start_given(struct file *f, uint64_t at,
+				schema_bytes bytes);
 /* Starts parallel fetches for all missing ranges up to `end`.  With
  * `skip_store`, ranges that the store has are fetched too. */
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,

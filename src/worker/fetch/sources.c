@@ -11,9 +11,11 @@
 
 #include "worker/fetch/fetch.h"
 #include "worker/fetch/sources/draft.h"
+#include "worker/fetch/sources/given.h"
 #include "worker/fetch/sources/own_store.h"
 
 static const struct source *const sources[] = {
+	&source_given,        /* A job's gateway has read the range. */
 	&source_own_store,    /* only after the file has moved */
 	&source_local_draft,  /* an unpersisted file on this worker */
 	&source_broadcast,    /* a large file with another home */

@@ -452,7 +452,11 @@ int storage_source_note_failure(struct fetch *fetch, int code, struct err *err)
 	}
 	if (code != -ESTALE)
 		history_note_file(f, OUTCOME_FAILED, code);
-	if (code != -ECANCELED && code != -ESTALE)
+	if (fetch_is_guess(fetch) && !fetch->awaited)
+		log_info("guess failed",
+			 "file=%" PRIu64 " path=%s error=\"%s\"", f->id,
+			 f->path, err->msg);
+	else if (code != -ECANCELED && code != -ESTALE)
 		log_job_warn(LOG_JOB_CANNOT_READ, "fetch failed",
 			     "file=%" PRIu64 " path=%s error=\"%s\"", f->id,
 			     f->path, err->msg);
