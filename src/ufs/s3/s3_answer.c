@@ -45,6 +45,8 @@ bool s3_answer_is_transient(const char *name)
 
 /* Ceph's request IDs are "txNUMBER-TIME-ZONE", and MinIO's host ID is a
  * SHA-256. rclone has a fixed CORS header.  SeaweedFS marks only its objects.
+ * Ceph's ETags are trusted, so `Server`, which a proxy may set, is no sign of
+ * it.
  */
 static void take_server(struct s3_answer *a, const char *name,
 			const char *value)
@@ -55,7 +57,6 @@ static void take_server(struct s3_answer *a, const char *name,
 	} signs[] = {
 		{ "Server", "*MinIO*", S3_SERVER_MINIO },
 		{ "Server", "SeaweedFS*", S3_SERVER_SEAWEEDFS },
-		{ "Server", "Ceph Object Gateway*", S3_SERVER_CEPH },
 		{ "x-minio-", "*", S3_SERVER_MINIO },
 		{ "x-amz-id-2", HEX32 HEX32, S3_SERVER_MINIO },
 		{ "Seaweed-", "*", S3_SERVER_SEAWEEDFS },

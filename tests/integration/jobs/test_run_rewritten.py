@@ -20,6 +20,7 @@ from acached import wait_for
 full = pytest.mark.full
 node, site = test_run_pool.node, test_run_peers.site
 WRITABLE = "--ufs s3://bucket/d data "
+MINIO = {"Server": "MinIO", "x-amz-id-2": "5a" * 32}
 RCLONE = {"Server": "AmazonS3",
           "Access-Control-Allow-Headers": "x-amz-meta-from, x-amz-meta-private"}
 
@@ -82,9 +83,12 @@ def test_a_safe_server_gets_no_miss(node, headers, options):
     assert node.s3.fetched() == 3
 
 
-@pytest.mark.parametrize("options", ["", "--option s3.dialect=minio"])
-def test_minio_may_show_a_file_system(node, options):
-    add_headers(node.s3, {"Server": "MinIO", "x-amz-id-2": "5a" * 32})
+@pytest.mark.parametrize("headers, options", [
+    (MINIO, ""), (MINIO, "--option s3.dialect=minio"),
+    ({"Server": "Ceph Object Gateway (squid)"}, "")],
+    ids=["minio", "dialect", "proxy"])
+def test_a_server_may_show_a_file_system(node, headers, options):
+    add_headers(node.s3, headers)
     node.s3.put("d/f", b"old")
     assert read(node, "d", options) == "old"
     rewrite(node.s3, "d/f", b"new", 60)
