@@ -500,11 +500,15 @@ static void on_original_seen(struct http_step *s, int code)
 		return;
 	if (x->kept_incomplete)
 		http_original_warn_of_loss(&x->http);
-	if (x->http.w->edits) {
+	/* An edit spends no request on uncounted tags.  Tags need a multipart
+	 * upload, after which Ceph 16 could not read them. */
+	if (x->http.w->edits &&
+	    (!x->has_tags ||
+	     s3_step_of(s)->call.answer.server == S3_SERVER_CEPH)) {
 		s3_upload(x);
 		return;
 	}
-	if (a->mtime_s > 0)
+	if (a->mtime_s > 0 && !x->http.w->edits)
 		keep_time(x, (uint64_t)a->mtime_s * TIME_NS_S);
 	x->source_size = x->http.w->stat.size;
 	copy_read_tags(x, x->http.w->original);

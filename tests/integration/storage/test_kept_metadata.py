@@ -144,6 +144,23 @@ def test_only_an_outage_of_head_delays_an_edit(s3, workdir, status, code,
     assert s3.get("f") == (b"new" if is_stored else b"old")
 
 
+@pytest.mark.parametrize("counted, is_allowed", [(1, True), (1, False),
+                                                 (0, True)])
+def test_an_edit_keeps_counted_tags(s3, workdir, counted, is_allowed) -> None:
+    def before(q: Request) -> Reply | None:
+        reads.append("tagging" in q.query)
+        return None if is_allowed else deny(q)
+
+    reads = []
+    deny = refuse(lambda q: "x-amz-tagging" in q.headers, 403, "AccessDenied")
+    s3.put("f", b"old", KEPT | {"x-amz-tagging-count": str(counted)})
+    s3.before = before
+    assert not put_edit(s3, workdir).code
+    assert s3.get("f") == b"new" and sum(reads) == counted
+    assert headers(s3, "f") == KEPT | (
+        {"x-amz-tagging": "team=a"} if counted and is_allowed else {})
+
+
 def test_the_key_outranks_excess_metadata(s3, workdir) -> None:
     s3.put("f", b"old", {"x-amz-meta-%d" % i: "x" for i in range(60)} | KEPT)
     assert not put_edit(s3, workdir).code
