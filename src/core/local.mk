@@ -44,6 +44,7 @@ libcore_a_SOURCES += %D%/namespace/conditions/seen.c %D%/namespace/conditions/se
 libcore_a_SOURCES += %D%/namespace/conditions/seen_changes.h
 libcore_a_SOURCES += %D%/namespace/conditions/seen_conflicts.c
 libcore_a_SOURCES += %D%/namespace/conditions/seen_ends.c
+libcore_a_SOURCES += %D%/namespace/conditions/seen_symlinks.c %D%/namespace/conditions/seen_symlinks.h
 libcore_a_SOURCES += %D%/namespace/conditions/seen_table.c %D%/namespace/conditions/seen_table.h
 libcore_a_SOURCES += %D%/namespace/links/link.c %D%/namespace/links/links.h %D%/namespace/links/link_ops.h
 libcore_a_SOURCES += %D%/namespace/links/link_table.c %D%/namespace/links/link_table.h

@@ -32,6 +32,12 @@ struct ufs_links {
 	struct ufs *inner;
 	struct ufs_ops ops;
 	struct ufs_write_ops write;
+	/* Optional: whether a write may destroy the link at `path`.  If not, a
+	 * removal leaves the link.  A write to that path fails with
+	 * ERR_CONFLICT, unless the link is hidden or the path is `vacant`. */
+	bool (*may_destroy)(void *owner, const char *path,
+			    const struct ufs_stat *link);
+	void *owner;
 };
 
 /* Whether the storage at `uri` can be written, but has no links of its own. */

@@ -358,8 +358,7 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 		return;
 	}
 	s->hold.spares_unseen =
-		s->kind == PERSIST_OP_DELETE_TREE &&
-		!(req.condition.implied && calls_checks_batches(s->p, k));
+		s->kind == PERSIST_OP_DELETE_TREE && !req.condition.implied;
 	if (s->kind == PERSIST_OP_DELETE_TREE)
 		req.others =
 			(schema_bytes_array){ others,
@@ -384,6 +383,22 @@ static void imply_condition(struct scheduled_op *s,
 		 persist_ops_expected(persister_tree(s->p), v, c) &&
 		 s->target_has_vanished)
 		c->kind = REQUIRES_ABSENT;
+}
+
+/* After many failures any worker will do, because those with the draft may be
+ * unable to reach the storage. */
+static struct known_worker *op_choose_worker(
+	struct scheduled_op *s, const struct persist_op_view *v,
+	const struct carry_out_request *req)
+{
+	const struct staged any = { 0 };
+	struct persist_op_condition c = req->condition;
+
+	if (!c.kind)
+		imply_condition(s, v, &c);
+	return calls_choose(
+		s->p, s->failures < YIELD_AFTER_FAILURES ? &req->staged : &any,
+		v->mount, calls_need_seen(req->mode, &c));
 }
 
 void op_start(struct scheduled_op *s)
@@ -443,11 +458,7 @@ void op_start(struct scheduled_op *s)
 	}
 	if (s->kind == PERSIST_OP_PUT && !req.give_up)
 		req.staged = v.staged;
-	/* After many failures allow any worker, because those with the draft
-	 * may be unable to reach the storage. */
-	k = calls_choose(
-		p, s->failures < YIELD_AFTER_FAILURES ? &req.staged : &any,
-		v.mount);
+	k = op_choose_worker(s, &v, &req);
 	if (req.staged.draft && !s->urgent &&
 	    slots_park(&s->storage->slots, k->id, s))
 		return;

@@ -14,7 +14,9 @@
  *
  * A worker before 0.10.0 treats the implied condition of a put or move as an
  * explicit one, which destroys nothing either.  It refuses carry_out_seen, and
- * then gets single deletes with the explicit conditions that it knows.
+ * then gets single deletes with the explicit conditions that it knows.  It
+ * cannot check the conditions of directories and links, so those wait for
+ * another one.
  */
 
 #include <assert.h>
@@ -70,6 +72,7 @@ struct persist_call {
 	bool needs_links;
 	bool is_implied;  /* The first operation has an implied condition. */
 	bool checks_seen; /* It is a carry_out_seen. */
+	bool is_hopeless; /* The worker has refused that call before. */
 };
 
 /* Lease times use the real clock instead of the loop's cached time, because the
@@ -99,6 +102,7 @@ static struct op_executor *executor_of(struct persister *p, uint32_t worker)
 /* The least busy of the workers that were considered so far. */
 struct executor_choice {
 	uint32_t mount;
+	bool needs_seen;
 	struct known_worker *best;
 	uint64_t cost;
 	unsigned considered;
@@ -119,6 +123,8 @@ static void consider(struct persister *p, struct executor_choice *choice,
 		cost = (UINT64_C(1) << 32) + c->avoid_until_ms;
 	if (workers_is_cut_off(k, choice->mount))
 		cost = UINT64_MAX;
+	else if (choice->needs_seen && !calls_checks_batches(p, k))
+		cost = UINT64_MAX - 1;
 	else
 		choice->considered++;
 	if (!choice->best || cost < choice->cost) {
@@ -130,10 +136,9 @@ static void consider(struct persister *p, struct executor_choice *choice,
 /* The sample moves on only if all its workers are busy.  So occasional
  * operations go to a worker that already has its fencing lease. */
 static struct known_worker *choose_from_sample(struct persister *p,
-					       uint32_t mount)
+					       struct executor_choice choice)
 {
 	const struct workers *all = p->o.workers;
-	struct executor_choice choice = { .mount = mount };
 	size_t i;
 
 	for (i = 0; i < all->n && choice.considered < SAMPLE; i++)
@@ -144,18 +149,21 @@ static struct known_worker *choose_from_sample(struct persister *p,
 }
 
 struct known_worker *calls_choose(struct persister *p,
-				  const struct staged *staged, uint32_t mount)
+				  const struct staged *staged, uint32_t mount,
+				  bool needs_seen)
 {
-	struct executor_choice choice = { .mount = mount };
+	const struct executor_choice none = { .mount = mount,
+					      .needs_seen = needs_seen };
+	struct executor_choice choice = none;
 
 	if (!staged->draft)
-		return choose_from_sample(p, mount);
+		return choose_from_sample(p, none);
 	for (size_t i = 0; i < staged->workers.n; i++)
 		consider(p, &choice,
 			 workers_get(p->o.workers, staged->workers.at[i]));
-	/* Any worker can read the draft from one that is cut off. */
+	/* Any worker can read the draft from one that is cut off or old. */
 	if (choice.best && !choice.considered)
-		return choose_from_sample(p, mount);
+		return choose_from_sample(p, none);
 	return choice.best;
 }
 
@@ -169,6 +177,12 @@ bool calls_checks_batches(struct persister *p, const struct known_worker *k)
 	const struct op_executor *c = executor_of(p, k->id);
 
 	return !c->was_old || c->old_life != k->life;
+}
+
+bool calls_need_seen(uint32_t mode, const struct persist_op_condition *c)
+{
+	return c->implied &&
+	       (!S_ISREG(mode) || seen_is_symlink_version(c->version));
 }
 
 /* ---- calls ---- */
@@ -367,11 +381,13 @@ static void on_executed(struct rpc_pending *pending, int code,
 	struct list *link;
 	size_t next_kept = 0;
 
-	if (code == -EOPNOTSUPP && pending->answered && call->checks_seen) {
+	if (code == -EOPNOTSUPP && pending->answered && call->checks_seen &&
+	    !call->is_hopeless) {
 		call_requeue(call);
 		return;
 	}
-	if (code == -EOPNOTSUPP && pending->answered && call->stages) {
+	if (code == -EOPNOTSUPP && pending->answered && call->stages &&
+	    !call->checks_seen) {
 		r = &unstaged;
 		code = 0;
 	}
@@ -380,7 +396,8 @@ static void on_executed(struct rpc_pending *pending, int code,
 		err_set(&err, -EPROTO,
 			"worker %" PRIu32 " is too old for %s: upgrade it",
 			call->executor->id,
-			call->publishes     ? "staged uploads"
+			call->checks_seen   ? "changes of directories and links"
+			: call->publishes   ? "staged uploads"
 			: call->needs_links ? LINKS_OPTION
 					    : "conditional writes");
 	} else if (code) {
@@ -434,27 +451,20 @@ static const struct rpc_method *call_method(const struct persist_call *call,
 				   : RPC_WORKER_METHOD(carry_out);
 }
 
-/* A worker before 0.10.0 gets a delete with the nearest explicit condition.  It
- * ignores the condition of a directory, and gets none that concerns a link. */
+/* A worker before 0.10.0 gets a delete with the nearest explicit condition. */
 static void call_choose_check(struct persist_call *call,
 			      const struct known_worker *k,
 			      struct carry_out_request *req)
 {
-	if (S_ISDIR(req->mode)) {
-		call->checks_seen = req->condition.implied &&
-				    calls_checks_batches(call->p, k);
+	const bool is_old = !calls_checks_batches(call->p, k);
+
+	call->checks_seen = calls_need_seen(req->mode, &req->condition);
+	call->is_hopeless = call->checks_seen && is_old;
+	call->is_implied = req->condition.implied && !S_ISDIR(req->mode);
+	if (call->checks_seen || req->kind != PERSIST_OP_DELETE ||
+	    S_ISDIR(req->mode))
 		return;
-	}
-	if (req->condition.implied &&
-	    (S_ISLNK(req->mode) || seen_expects_link(&req->condition))) {
-		call->checks_seen = calls_checks_batches(call->p, k);
-		if (!call->checks_seen)
-			req->condition = (struct persist_op_condition){ 0 };
-	}
-	call->is_implied = req->condition.implied;
-	if (req->kind != PERSIST_OP_DELETE)
-		return;
-	if (calls_checks_batches(call->p, k)) {
+	if (!is_old) {
 		call->checks_seen = call->is_implied || req->other_conditions.n;
 		return;
 	}

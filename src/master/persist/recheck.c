@@ -9,6 +9,7 @@
 #include "master/persist/recheck.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,6 +61,8 @@ struct recheck_request {
 	struct recheck *check;
 	struct storage_req stat;
 	struct journal_req journal;
+	char *path; /* until a link object is sought there */
+	char link_version[LINK_VERSION_SIZE];
 };
 
 /* ---- the age of a version ---- */
@@ -91,7 +94,7 @@ void recheck_note_listed(struct persister *p, const struct learn_record *r)
 	v.parent = r->dir;
 	for (size_t i = 0; i < r->found.n; i++) {
 		v.name = r->found.at[i].name;
-		if (S_ISREG(r->found.at[i].mode) &&
+		if (!S_ISDIR(r->found.at[i].mode) &&
 		    !persist_ops_hide_name(ns, r->dir, v.name))
 			note_confirmed(p->rechecks, name_hash(&v),
 				       persister_now_ms(p));
@@ -104,7 +107,7 @@ void recheck_note_stored(const struct scheduled_op *s)
 	struct inode_view v;
 
 	if ((s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_MOVE) &&
-	    S_ISREG(s->mode) &&
+	    !S_ISDIR(s->mode) &&
 	    persist_ops_get(persister_tree(s->p), s->number, &op) &&
 	    !namespace_get_ino(persister_tree(s->p), op.ino, &v))
 		note_confirmed(s->p->rechecks, name_hash(&v),
@@ -182,6 +185,7 @@ static void recheck_end(struct recheck *c)
 	c->p->rechecks->in_flight--;
 	recheck_cancel(c);
 	storage_req_close(&c->request->stat);
+	free(c->request->path);
 	free(c->request);
 	free(c);
 }
@@ -249,6 +253,7 @@ static void recheck_ask(struct recheck *c, struct recheck_queue *q)
 	c->state = RECHECK_ASKING;
 	c->request = mem_alloc(sizeof(*c->request));
 	c->request->check = c;
+	c->request->path = mem_str(path);
 	q->requests++;
 	p->rechecks->in_flight++;
 	storage_stat_key(storage, &c->request->stat, path, on_answer);
@@ -293,10 +298,34 @@ static schema_bytes recheck_version(const struct recheck *c)
 
 	if (req->code || !recheck_is_wanted(c) ||
 	    loop_clock_us(c->p->o.loop) / 1000 > c->began_ms + ANSWER_MS ||
-	    !S_ISREG(req->page.at[0].mode) || !recheck_find(c, &v) ||
+	    S_ISDIR(req->page.at[0].mode) || !recheck_find(c, &v) ||
 	    recheck_shows_later_write(c))
 		return (schema_bytes){ 0 };
+	if (S_ISLNK(req->page.at[0].mode))
+		return seen_symlink_version(req->page.at[0].target,
+					    c->request->link_version);
 	return req->page.at[0].version;
+}
+
+/* A name without an object may have a link object.  Returns whether the request
+ * now asks for that. */
+static bool recheck_seek_link(struct recheck *c)
+{
+	const struct namespace *ns = persister_tree(c->p);
+	struct recheck_request *r = c->request;
+	struct storage *storage;
+	struct err err;
+
+	if (r->stat.code != -ENOENT || !r->path || !recheck_is_wanted(c) ||
+	    !persist_ops_store_links(ns, c->mount) ||
+	    mounts_storage(c->p->o.loader->o.mounts, ns, c->mount, &storage,
+			   &err))
+		return false;
+	storage_req_close(&r->stat);
+	storage_stat_link(storage, &r->stat, r->path, on_answer);
+	free(r->path);
+	r->path = NULL;
+	return true;
 }
 
 static void on_answer(struct storage_req *req)
@@ -311,6 +340,8 @@ static void on_answer(struct storage_req *req)
 		.seen = { c->ino, { c->was, c->was_len }, version },
 	};
 
+	if (recheck_seek_link(c))
+		return;
 	q->requests--;
 	queue_run(all, c->mount);
 	if (version.len)

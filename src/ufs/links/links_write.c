@@ -9,7 +9,8 @@
  * - A name is removed or renamed by first removing its link object, if any.
  *
  * An object is removed or replaced as a link only after it has been read, since
- * it may be an ordinary file.  Every step is safe to repeat.
+ * it may be an ordinary file, or a link that the caller must not destroy. Every
+ * step is safe to repeat.
  */
 
 #include <stdlib.h>
@@ -29,6 +30,7 @@ struct link_write;
 typedef void (*link_step_fn)(struct link_write *x, int code);
 
 struct link_write {
+	const struct ufs_links *links;
 	struct ufs *inner;
 	struct ufs_write *w;
 	ufs_written_fn done;
@@ -66,7 +68,8 @@ static struct link_write *write_new(struct ufs *u, struct ufs_write *w,
 {
 	struct link_write *x = mem_alloc(sizeof(*x));
 
-	x->inner = x->batch.inner = links_of(u)->inner;
+	x->links = links_of(u);
+	x->inner = x->batch.inner = x->links->inner;
 	x->w = w;
 	x->done = done;
 	ufs_write_begin(w, done, NULL);
@@ -202,6 +205,22 @@ static void send_batch(struct link_write *x, link_step_fn then)
 
 /* ---- removing link objects ---- */
 
+static bool link_must_stay(const struct link_write *x,
+			   const struct link_item *item)
+{
+	const struct ufs_links *l = x->links;
+
+	return item->state == LINK_FOUND && l->may_destroy &&
+	       !l->may_destroy(l->owner, item->path, &item->stat);
+}
+
+static int link_conflicts(struct link_write *x)
+{
+	return err_set(
+		&x->w->err, ERR_CONFLICT,
+		"another writer has created a link there in the storage");
+}
+
 static void on_links_sought(struct link_write *x, int code)
 {
 	const struct link_batch *b = &x->batch;
@@ -209,7 +228,9 @@ static void on_links_sought(struct link_write *x, int code)
 
 	x->doomed = mem_resize(x->doomed, b->n + 1, sizeof(*x->doomed));
 	for (size_t i = 0; !code && i < b->n; i++)
-		if (b->items[i].state == LINK_FOUND)
+		if (b->items[i].state == LINK_FOUND &&
+		    (x->action != inner_ops(x)->remove ||
+		     !link_must_stay(x, &b->items[i])))
 			x->doomed[n++] = b->items[i].object;
 	if (n)
 		send_removal(x, x->doomed, n, x->dropped);
@@ -224,12 +245,18 @@ static void drop_links(struct link_write *x, link_step_fn then)
 	send_batch(x, on_links_sought);
 }
 
-static void drop_link(struct link_write *x, const char *path, link_step_fn then)
+/* Leaves the batch empty if `path` cannot have a link. */
+static void batch_reset(struct link_write *x, const char *path)
 {
 	link_batch_close(&x->batch);
 	x->batch = (struct link_batch){ .inner = x->inner };
 	if (!link_check_path(x->inner, path, NULL))
 		link_batch_add(&x->batch, mem_str(path), NULL);
+}
+
+static void drop_link(struct link_write *x, const char *path, link_step_fn then)
+{
+	batch_reset(x, path);
 	drop_links(x, then);
 }
 
@@ -251,12 +278,48 @@ static void on_file_written(struct link_write *x, int code)
 		drop_link(x, x->name, on_replaced_link_dropped);
 }
 
-static void file_write(struct link_write *x, int code)
+static void on_link_hidden(struct link_write *x, int code)
 {
-	if (code)
+	x->dropped = on_replaced_link_dropped;
+	if (code || x->cancelled)
 		write_end(x, code);
 	else
+		on_links_sought(x, 0);
+}
+
+/* A link that is hidden already is a leftover. */
+static void on_hider_sought(struct link_write *x, int code)
+{
+	if (code)
+		write_end(x, code == -ENOENT ? link_conflicts(x) : code);
+	else
+		send_callers(x, on_link_hidden);
+}
+
+/* A link that we may not look for stays, and becomes hidden. */
+static void on_replaced_link_sought(struct link_write *x, int code)
+{
+	if (code && code != -EACCES) {
+		write_end(x, code);
+	} else if (!x->batch.n || !link_must_stay(x, x->batch.items)) {
+		send_callers(x, on_link_hidden);
+	} else {
+		x->query.path = x->name;
+		send_query(x, x->inner->ops->stat, on_hider_sought);
+	}
+}
+
+/* A link that may have to stay is sought before the write, instead of after. */
+static void file_write(struct link_write *x, int code)
+{
+	if (code) {
+		write_end(x, code);
+	} else if (x->links->may_destroy && !x->w->vacant) {
+		batch_reset(x, x->name);
+		send_batch(x, on_replaced_link_sought);
+	} else {
 		send_callers(x, on_file_written);
+	}
 }
 
 /* Refuses a file that would be taken for a link.  The master refuses to create
@@ -322,7 +385,12 @@ static void on_real_sought(struct link_write *x, int code)
 {
 	const struct ufs_write *w = x->w;
 
-	if (code != -ENOENT && (code || (code = link_may_replace(x)))) {
+	if (code == -ENOENT)
+		code = link_must_stay(x, x->batch.items) ? link_conflicts(x)
+							 : 0;
+	else if (!code)
+		code = link_may_replace(x);
+	if (code) {
 		write_end(x, code);
 		return;
 	}

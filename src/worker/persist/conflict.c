@@ -119,6 +119,34 @@ bool execution_is_own_file(const struct execution *exec,
 	       is_time_of_put(found->mtime_ns, mtime_ns);
 }
 
+void execution_set_link(struct execution *exec, const char *target)
+{
+	exec->own_link[0] = '\0';
+	if (target)
+		seen_symlink_version((schema_bytes){ target, strlen(target) },
+				     exec->own_link);
+}
+
+bool execution_admits_link(const struct execution *exec,
+			   const struct persist_op_condition *c,
+			   const struct ufs_stat *found)
+{
+	const struct ufs_version known = execution_condition_version(c);
+	const char *target = found->target ? found->target : "";
+	char buf[LINK_VERSION_SIZE];
+	schema_bytes version;
+
+	if (!S_ISLNK(found->mode))
+		return false;
+	version = seen_symlink_version((schema_bytes){ target, strlen(target) },
+				       buf);
+	return c->unsure || !strcmp(buf, exec->own_link) ||
+	       (known.len == version.len &&
+		!memcmp(known.bytes, buf, known.len)) ||
+	       (c->kind == REQUIRES_VERSION &&
+		ufs_version_equal(&known, &found->version));
+}
+
 void execution_set_conflict(struct execution *exec,
 			    const struct ufs_stat *found)
 {

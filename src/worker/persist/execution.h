@@ -6,6 +6,7 @@
 
 #include <stdatomic.h>
 
+#include "core/namespace/conditions/seen_symlinks.h"
 #include "ufs/ufs_links.h"
 #include "worker/common/storage_watch.h"
 #include "worker/persist/executor.h"
@@ -34,6 +35,9 @@ struct execution {
 	bool guarded;              /* by REQUIRES_NO_LOSS */
 	bool streams;              /* The move needs execute_rename_copy(). */
 	struct ufs_stat moved_dir; /* as the storage has it */
+	/* The link version of the link that it brings to its target, or empty.
+	 */
+	char own_link[LINK_VERSION_SIZE];
 	/* Expiry of the fencing lease, or 0 after cancellation.  The storage's
 	 * threads read it too. */
 	_Atomic uint64_t lease_until_us;
@@ -148,6 +152,7 @@ struct target {
 	enum target_state state;
 	struct ufs_stat found;
 	bool is_unreadable; /* `found` comes from a listing, or has no mode. */
+	bool is_seen_link;
 };
 
 /* Sets the results of the targets.  `done` runs in a later loop iteration, and
@@ -200,6 +205,14 @@ const char *execution_target(const struct execution *exec);
 bool execution_is_own_file(const struct execution *exec,
 			   const struct ufs_stat *found, uint64_t length,
 			   uint64_t mtime_ns);
+
+/* Sets exec->own_link.  `target` may be NULL. */
+void execution_set_link(struct execution *exec, const char *target);
+/* Whether `found` is a symbolic link that the implied condition `c` admits, or
+ * one that equals the operation's own. */
+bool execution_admits_link(const struct execution *exec,
+			   const struct persist_op_condition *c,
+			   const struct ufs_stat *found);
 
 enum conflict_verdict {
 	CONFLICT_REAL, /* The operation's result has been set. */

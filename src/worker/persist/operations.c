@@ -610,6 +610,7 @@ static void on_source(struct storage_call *op, int code)
 		return;
 	}
 	op->exec->moved_dir = operation_of(op)->source = *found;
+	execution_set_link(op->exec, found->target);
 	if (write_ops(op)->rename) {
 		prepare_move(op);
 		if (is_dir) /* It never replaces a directory that has files. */
@@ -690,7 +691,7 @@ static void on_conflicting(struct storage_call *op, int code)
 				    op->exec, code ? NULL : &op->query.stat));
 }
 
-static void on_target_checked(struct storage_call *op, int code)
+static void judge_target(struct storage_call *op, int code)
 {
 	const struct ufs_stat *source = moved_file(op);
 	const struct carry_out_request *req = op->exec->req;
@@ -707,6 +708,43 @@ static void on_target_checked(struct storage_call *op, int code)
 			op,
 			execution_check_target(
 				op->exec, &operation_of(op)->in_the_way, size));
+}
+
+static void on_link_sought(struct storage_call *op, int code)
+{
+	struct target *t = &operation_of(op)->in_the_way;
+
+	if (!code &&
+	    !execution_admits_link(op->exec, t->wanted, &op->query.stat)) {
+		t->state = TARGET_FOREIGN;
+		t->found = op->query.stat;
+		t->found.target = NULL;
+	}
+	judge_target(op,
+		     mount_path_is_missing(code) || code == -EACCES ? 0 : code);
+}
+
+static void on_target_checked(struct storage_call *op, int code)
+{
+	if (code || operation_of(op)->in_the_way.state != TARGET_MISSING ||
+	    !op->exec->req->links) {
+		judge_target(op, code);
+		return;
+	}
+	op->query.path = execution_target(op->exec);
+	storage_call_query(op, ufs_links_stat_link, on_link_sought);
+}
+
+/* A link that our file hides is a leftover, and so is the source of a move. */
+static bool operation_may_destroy(void *owner, const char *path,
+				  const struct ufs_stat *link)
+{
+	const struct operation *s = owner;
+	const struct execution *exec = s->op.exec;
+
+	return s->in_the_way.state == TARGET_SEEN ||
+	       strcmp(path, execution_target(exec)) != 0 ||
+	       execution_admits_link(exec, &exec->req->condition, link);
 }
 
 /* `ours` is the version that the put has created if it took effect, or NULL. */
@@ -838,6 +876,12 @@ void execute_operation(struct execution *exec)
 	s->op.exec = exec;
 	if (req->target.len)
 		s->target = mem_strn(req->target.ptr, req->target.len);
+	execution_set_link(exec, s->target);
+	if (exec->condition.lenient && !S_ISDIR(req->mode) &&
+	    req->kind != PERSIST_OP_SET_ASIDE) {
+		exec->links.may_destroy = operation_may_destroy;
+		exec->links.owner = s;
+	}
 	if (req->source.path.len && !req->source.id &&
 	    exec->ufs->ops->write->copy)
 		s->edited =

@@ -10,10 +10,10 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/conditions/seen.h"
 #include "worker/persist/execution.h"
 
 struct removal {
@@ -40,19 +40,42 @@ static void removal_end(struct storage_call *op, int code)
 /* If a batch fails, the leader retries each path separately. */
 static void on_removed(struct storage_call *op, int code)
 {
+	const struct removal *r = container_of(op, struct removal, op);
 	const bool absent = mount_path_is_missing(code) || code == -EISDIR;
+	struct execution *exec = op->exec;
 
+	exec->kept = mem_array(r->n, sizeof(*exec->kept));
+	for (uint32_t i = 0; i < r->n; i++)
+		if (r->targets[i].state == TARGET_FOREIGN &&
+		    !S_ISDIR(r->targets[i].found.mode))
+			exec->kept[exec->n_kept++] = i;
 	removal_end(op, absent && op->write.n_paths == 1 ? 0 : code);
 }
 
-/* A missing file is deleted all the same if it was ours, because it may have
- * hidden a stored link, or be one.  A directory is no file, so nothing remains
- * to do. */
+/* A link that a file hides is a leftover, and goes with that file. */
+static bool removal_may_destroy(void *owner, const char *path,
+				const struct ufs_stat *link)
+{
+	struct removal *r = owner;
+
+	for (struct target *t = r->targets; t < r->targets + r->n; t++)
+		if (t->state == TARGET_MISSING && !strcmp(t->path, path) &&
+		    !execution_admits_link(r->op.exec, t->wanted, link)) {
+			t->state = TARGET_FOREIGN;
+			return false;
+		}
+	return true;
+}
+
+/* A missing file is deleted all the same if the name may have a link that is
+ * ours, or that the file has hidden.  A directory is no file, so nothing
+ * remains to do. */
 static bool target_is_doomed(const struct target *t)
 {
 	if (t->state == TARGET_MISSING)
 		return t->wanted->kind == REQUIRES_VERSION ||
-		       seen_expects_link(t->wanted);
+		       t->wanted->unsure ||
+		       seen_is_symlink_version(t->wanted->version);
 	return t->state != TARGET_FOREIGN;
 }
 
@@ -66,7 +89,8 @@ static void on_checked(struct storage_call *op, int code)
 		removal_end(op, code);
 		return;
 	}
-	exec->kept = mem_array(r->n, sizeof(*exec->kept));
+	exec->links.may_destroy = removal_may_destroy;
+	exec->links.owner = r;
 	for (uint32_t i = 0; i < r->n; i++) {
 		const struct target *t = &r->targets[i];
 
@@ -74,8 +98,6 @@ static void on_checked(struct storage_call *op, int code)
 			execution_warn_unchecked(exec);
 		if (target_is_doomed(t))
 			r->doomed[n++] = t->path;
-		else if (t->state == TARGET_FOREIGN && !S_ISDIR(t->found.mode))
-			exec->kept[exec->n_kept++] = i;
 	}
 	op->write = (struct ufs_write){ .paths = r->doomed,
 					.n_paths = n,
@@ -84,7 +106,7 @@ static void on_checked(struct storage_call *op, int code)
 		storage_call_write(op, exec->ufs->ops->write->remove,
 				   on_removed);
 	else
-		removal_end(op, 0);
+		on_removed(op, 0);
 }
 
 void execute_removal(struct execution *exec)

@@ -17,7 +17,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/conditions/seen.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
 
@@ -53,25 +52,18 @@ struct target_lookup {
 	struct target *target;
 };
 
-/* Links have objects of their own, which no condition is about. */
+/* Links have objects of their own, which their layer checks (may_destroy). */
 static struct ufs *check_storage(const struct target_check *c)
 {
 	return c->op.exec->mount->ufs;
 }
 
-static void target_take_stat(struct target *t, const struct ufs_stat *found)
+static void target_take_stat(const struct execution *exec, struct target *t,
+			     const struct ufs_stat *found)
 {
+	t->is_seen_link = execution_admits_link(exec, t->wanted, found);
 	t->found = *found;
 	t->found.target = NULL;
-}
-
-/* A link that is being stored may find its own earlier attempt. */
-static bool target_may_be_link(const struct execution *exec,
-			       const struct target *t)
-{
-	return seen_expects_link(t->wanted) ||
-	       (S_ISLNK(exec->req->mode) &&
-		exec->req->kind != PERSIST_OP_DELETE);
 }
 
 /* Whether the stat alone shows that the file is the expected one. */
@@ -81,7 +73,7 @@ static bool target_matches(const struct execution *exec, const struct target *t)
 	const struct persist_op_condition *c = t->wanted;
 	const struct ufs_version known = execution_condition_version(c);
 
-	if (S_ISLNK(t->found.mode) && target_may_be_link(exec, t))
+	if (t->is_seen_link)
 		return true;
 	if (c->kind == REQUIRES_VERSION && !S_ISDIR(t->found.mode) &&
 	    (ufs_version_equal(&known, &t->found.version) ||
@@ -163,7 +155,7 @@ static void on_key_listed(struct storage_call *op, int code)
 	for (size_t i = 0; !code && i < op->query.n_entries; i++) {
 		if (strcmp(op->query.entries[i].name, t->path) != 0)
 			continue;
-		target_take_stat(t, &op->query.entries[i].stat);
+		target_take_stat(op->exec, t, &op->query.entries[i].stat);
 		lookup_judge(op);
 		return;
 	}
@@ -181,7 +173,7 @@ static void on_target_stat(struct storage_call *op, int code)
 
 	t->is_unreadable = code == -EACCES;
 	if (!code)
-		target_take_stat(t, &op->query.stat);
+		target_take_stat(op->exec, t, &op->query.stat);
 	if (!code || (t->is_unreadable && t->found.mode)) {
 		lookup_judge(op);
 	} else if (mount_path_is_missing(code)) {
@@ -309,7 +301,7 @@ static void on_page(struct storage_call *op, int code)
 			continue;
 		c->hits++;
 		c->has_gaps |= !page->entries[i].stat.mode;
-		target_take_stat(t, &page->entries[i].stat);
+		target_take_stat(op->exec, t, &page->entries[i].stat);
 		if (t->found.mode && target_matches(op->exec, t))
 			t->state = TARGET_SEEN;
 	}

@@ -1,11 +1,13 @@
-"""A job changes symbolic links while another program writes files of the same
-names (doc/reference/write-path.md)."""
+"""A job changes symbolic links while another program writes files or links of
+the same names (doc/reference/write-path.md)."""
 
 import os
 import pathlib
+import time
 
 import pytest
 import released
+from acached import wait_for
 from amazon_s3 import AmazonS3
 from rgw import free_ports
 from test_lone_writer import Job
@@ -35,6 +37,10 @@ class Directory:
         (self.top / name).unlink(missing_ok=True)
         (self.top / name).write_text(THEIRS)
 
+    def link(self, name, target):
+        (self.top / name).unlink(missing_ok=True)
+        (self.top / name).symlink_to(target)
+
     def entries(self):
         return {p.name: "-> " + os.readlink(p) if p.is_symlink()
                 else p.read_text() for p in self.top.iterdir()
@@ -51,6 +57,10 @@ class Bucket:
     def put(self, name):
         self.s3.put(name, THEIRS.encode())
 
+    def link(self, name, target):
+        self.s3.put(name + SUFFIX, target.encode())
+        self.s3.delete(name)
+
     def entries(self):
         """A file hides the link of its name."""
         found = {k: self.s3.get(k).decode() for k in self.s3.keys()}
@@ -66,6 +76,10 @@ def site(request, program, workdir):
         return
     with AmazonS3() as s3:
         yield Bucket(program, workdir, s3, request.param == "s3-links")
+
+
+with_links = pytest.mark.parametrize("site", ["file", "s3-links"],
+                                     indirect=True)
 
 
 def assert_stored(site, expected):
@@ -102,7 +116,50 @@ def test_changes_of_links_leave_later_files(site):
     assert status == 125 and "new.conflict-" in messages, messages
 
 
-def test_an_old_worker_gets_no_condition_for_links(cluster, workdir):
+@with_links
+def test_changes_leave_later_links(site):
+    names = ["new", "latest", "was-file", "target", "removed", "removed-file",
+             "replaced", "equal"]
+    status, messages = site.job.run(
+        """ls out >&2; echo 1 >out/was-file; echo 1 >out/removed-file
+        for name in latest moved removed replaced; do ln -s 1 out/$name; done
+        sync_; theirs
+        ln -s theirs out/equal; ln -s 2 out/new; move out/moved out/target
+        ln -s 3 out/tmp; move out/tmp out/latest
+        ln -s 4 out/tmp; move out/tmp out/was-file
+        echo 5 >out/tmp; move out/tmp out/replaced
+        rm out/removed out/removed-file""",
+        lambda: [site.link(name, "theirs") for name in names])
+    assert status == 125 and "removed-file" in messages, messages
+    assert_stored(site, dict.fromkeys(names, "-> theirs") | {
+        "new.conflict": "-> 2", "latest.conflict": "-> 3",
+        "was-file.conflict": "-> 4", "target.conflict": "-> 1",
+        "replaced.conflict": "5\n"})
+
+
+@with_links
+def test_a_change_long_before_is_no_conflict(site):
+    def theirs():
+        site.link("latest", "theirs")
+        site.link("was-file", "theirs")
+        site.put("was-link")
+        time.sleep(5.5)  # the age at which a version is checked
+
+    status, messages = site.job.run(
+        """echo 1 >out/was-file; ln -s 1 out/latest; ln -s 1 out/was-link
+        sync_; theirs
+        for name in latest was-link; do
+            ln -s 2 out/tmp; move out/tmp out/$name
+        done
+        echo 3 >out/tmp; move out/tmp out/was-file""", theirs)
+    assert status == 0, messages
+    assert_stored(site, {"latest": "-> 2", "was-link": "-> 2",
+                         "was-file": "3\n"})
+
+
+@pytest.fixture
+def mixed(cluster, workdir):
+    """A finalized cluster whose only worker runs the previous release."""
     old, why = released.program(released.PREVIOUS)
     if not old:
         pytest.skip(why)
@@ -116,13 +173,36 @@ def test_an_old_worker_gets_no_condition_for_links(cluster, workdir):
     site = Directory(new, workdir)
     cluster.fs("mount", "--writable", "/m", site.top.as_uri())
     cluster.wait_workers(1)
+    return site
+
+
+def add_the_missing_worker(cluster):
+    wait_for("the old worker is reported", lambda: "is too old for changes"
+             in cluster.admin("report").stdout)
+    cluster.worker_node("new")
+
+
+def test_an_old_worker_changes_no_link(cluster, mixed):
+    """It has the only copy of the file that replaces a link."""
+    mixed.link("replaced", "first")
     at = pathlib.Path(cluster.fuse_node("f", "-o", "writable").at("m"))
-    for name in "latest", "latest", "removed", "replaced":
-        (at / "tmp").symlink_to(name)
-        (at / "tmp").rename(at / name)
-        cluster.fs("persist", "/m")
-    (at / "removed").unlink()
+    assert os.listdir(at) == ["replaced"]
+    mixed.put("new")
+    (at / "new").symlink_to("ours")
     (at / "tmp").write_text("file")
     (at / "tmp").rename(at / "replaced")
+    add_the_missing_worker(cluster)
     cluster.fs("persist", "/m")
-    assert site.entries() == {"latest": "-> latest", "replaced": "file"}
+    assert_stored(mixed, {"new": THEIRS, "new.conflict": "-> ours",
+                          "replaced": "file"})
+
+
+def test_an_old_worker_removes_no_tree(cluster, mixed):
+    (mixed.top / "tree").mkdir()
+    mixed.put("tree/seen")
+    cluster.fs("ls", "/m/tree")
+    mixed.put("tree/later")
+    cluster.fs("rm", "-R", "/m/tree")
+    add_the_missing_worker(cluster)
+    cluster.fs("persist", "/m")
+    assert os.listdir(mixed.top / "tree") == ["later"]

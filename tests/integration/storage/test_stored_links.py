@@ -541,7 +541,7 @@ def test_the_option_needs_finalizing_and_a_new_worker(cluster, bucket):
     (at / "f").write_text("x")
     cluster.fs("persist", "/m")
     (at / "link").symlink_to("f")
-    acached.wait_for("the refusal", lambda: "too old for acached.links-and-dirs"
+    acached.wait_for("the refusal", lambda: "too old for changes of"
                      in cluster.log_text())
     assert keys() == ["f"] and (at / "link").read_text() == "x"
     cluster.worker_node("new")

@@ -364,7 +364,7 @@ static const char *last_condition(void)
 	assert_true(persist_ops_get(t.ns, persist_ops_totals(t.ns).made, &op));
 	if (!persist_ops_seen(t.ns, &op, &c))
 		return "none";
-	if (seen_expects_link(&c))
+	if (seen_is_symlink_version(c.version))
 		return "link";
 	return c.kind == REQUIRES_ABSENT ? "absent" : text_of(c.version, text);
 }
@@ -379,7 +379,7 @@ static void a_new_file_inherits_a_pending_removal(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "absent");
 }
 
-static void a_link_expects_any_link_afterwards(void **state ATTR_UNUSED)
+static void a_link_is_expected_afterwards(void **state ATTR_UNUSED)
 {
 	remove_entry("/m/f", REMOVE_FILE, 0);
 	create("/m/f", S_IFLNK | 0777, 0);
@@ -397,17 +397,34 @@ static void a_link_expects_any_link_afterwards(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "absent");
 }
 
+/* The repeated move finds no source, and so reports no version. */
+static void a_link_is_expected_after_a_lost_reply(void **state ATTR_UNUSED)
+{
+	create("/m/l", S_IFLNK | 0777, 0);
+	claim_all();
+	end_first(PERSIST_OP_DONE, "5", "");
+	move("/m/l", "/m/g", 0);
+	remove_entry("/m/g", REMOVE_FILE, 0);
+	end_first(PERSIST_OP_DONE, "", "");
+	assert_string_equal(last_condition(), "link");
+}
+
 static void an_abandoned_link_may_have_arrived(void **state ATTR_UNUSED)
 {
 	struct persist_op_end end = { .result = PERSIST_OP_ABANDONED,
 				      .mode = S_IFLNK };
+	struct persist_op_condition c;
+	struct persist_op_view op;
 
 	create("/m/l", S_IFLNK | 0777, 0);
+	move("/m/l", "/m/g", 0);
 	claim_all();
 	end.step = persist_ops_totals(t.ns).made;
-	move("/m/f", "/m/l", 0);
+	move("/m/f", "/m/g", 0);
 	APPLY(0, persist, .ends = { &end, 1 });
-	assert_string_equal(last_condition(), "link");
+	assert_string_equal(last_condition(), "2");
+	assert_true(persist_ops_get(t.ns, persist_ops_totals(t.ns).made, &op));
+	assert_true(persist_ops_seen(t.ns, &op, &c) && c.unsure);
 }
 
 static void a_moved_link_gets_a_conflict_name(void **state ATTR_UNUSED)
@@ -650,7 +667,8 @@ static void an_older_format_has_none(void **state ATTR_UNUSED)
 TEST_MAIN(SEEN_TEST(a_lone_writer_meets_each_condition),
 	  SEEN_TEST(no_unseen_object_is_destroyed),
 	  SEEN_TEST(a_new_file_inherits_a_pending_removal),
-	  SEEN_TEST(a_link_expects_any_link_afterwards),
+	  SEEN_TEST(a_link_is_expected_afterwards),
+	  SEEN_TEST(a_link_is_expected_after_a_lost_reply),
 	  SEEN_TEST(an_abandoned_link_may_have_arrived),
 	  SEEN_TEST(a_moved_link_gets_a_conflict_name),
 	  SEEN_TEST(a_cancelled_delete_hides_no_earlier_one),

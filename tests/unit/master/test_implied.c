@@ -254,7 +254,6 @@ static void a_changed_source_is_moved_as_it_is(void **state ATTR_UNUSED)
 	assert_int_equal(outcome.end.was.len, 0);
 }
 
-/* Deletes d/0 to d/39, of which 3 and 5 have changed, and 7 has vanished. */
 /* The file is as long as the link's target. */
 static void a_link_replaces_only_a_seen_file(void **state ATTR_UNUSED)
 {
@@ -278,13 +277,18 @@ static void a_link_replaces_only_a_seen_file(void **state ATTR_UNUSED)
 
 static void only_an_expected_link_is_replaced(void **state ATTR_UNUSED)
 {
+	char version[LINK_VERSION_SIZE];
+
 	fake_ufs_link(f.bucket, "a", "t");
 	prepare_put(CONTENT, LENGTH);
 	assert_int_equal(result(), PERSIST_OP_CONFLICT);
-	req.condition.version = bytes(SEEN_ANY_LINK);
+	req.condition.version = seen_symlink_version(bytes("u"), version);
+	assert_int_equal(result(), PERSIST_OP_CONFLICT);
+	req.condition.version = seen_symlink_version(bytes("t"), version);
 	assert_int_equal(result(), PERSIST_OP_DONE);
 }
 
+/* Deletes d/0 to d/39, of which 3 and 5 have changed, and 7 has vanished. */
 static void delete_batch(void)
 {
 	static char names[BATCH][8];

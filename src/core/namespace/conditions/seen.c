@@ -86,7 +86,9 @@ static uint32_t of_stored_file(struct namespace *ns, uint32_t slot)
 	char version[VERSION_MAX];
 	const struct content c = inode_content(ns, slot, version);
 
-	e->is_link = mode_is_link(c.mode) && !is_unpersisted(ns, slot);
+	if (mode_is_link(c.mode) && !is_unpersisted(ns, slot))
+		expectation_set(ns, e, REQUIRES_NOTHING,
+				seen_symlink_version(c.target, version));
 	if (!mode_is_file(c.mode) || is_unpersisted(ns, slot))
 		return ref;
 	expectation_set(ns, e, REQUIRES_NOTHING, c.version);
@@ -358,16 +360,6 @@ bool seen_applies(const struct namespace *ns, uint32_t mount)
 		 schema_str_same(&o.value, &(schema_str){ "true", 4 }));
 }
 
-static const schema_bytes any_link = { SEEN_ANY_LINK,
-				       sizeof(SEEN_ANY_LINK) - 1 };
-
-bool seen_expects_link(const struct persist_op_condition *c)
-{
-	return c->implied && c->kind == REQUIRES_ABSENT &&
-	       c->version.len == any_link.len &&
-	       !memcmp(c->version.ptr, any_link.ptr, any_link.len);
-}
-
 bool seen_has_op(const struct namespace *ns, uint64_t op)
 {
 	return seen_find(ns, SEEN_TARGET, op) != 0;
@@ -388,7 +380,7 @@ bool persist_ops_expected(const struct namespace *ns,
 		return false;
 	*out = (struct persist_op_condition){
 		.kind = e->is_link ? REQUIRES_ABSENT : e->kind,
-		.version = e->is_link ? any_link : expectation_version(ns, e),
+		.version = expectation_version(ns, e),
 		.unsure = e->unsure,
 		.length = e->print.length,
 		.mtime_ns = e->print.mtime_ns,
@@ -419,7 +411,7 @@ static struct expectation *checkable(const struct namespace *ns, uint64_t ino)
 	    !seen_applies(ns, mount_of(ns, slot)->id))
 		return NULL;
 	e = expectation_at(ns, linked_to_file(ns, slot));
-	if (!e || e->kind != REQUIRES_VERSION)
+	if (!e || !e->version_len)
 		return NULL;
 	/* The operation that is to replace the object may exist already. */
 	own = e->writers == 1 && (!is_unpersisted(ns, slot) ||

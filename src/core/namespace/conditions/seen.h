@@ -13,8 +13,7 @@
  * whatever order they run.  A new file inherits the expectation of a file that
  * it replaces, or whose removal is still pending.
  *
- * The versions of symbolic links are not tracked.  A name that has one is
- * expected to have any link, or nothing.
+ * A symbolic link is identified by its target instead (seen_symlinks.h).
  *
  * There is no condition for a change whose caller waits for the storage, for a
  * name that an outage kept from being checked, or for a change from before
@@ -23,13 +22,7 @@
 
 #pragma once
 
-#include "core/namespace/persist/persist_ops.h"
-
-/* The `version` of an implied REQUIRES_ABSENT that any symbolic link satisfies
- * too.  A worker before 0.10.0 would take the link for a conflict. */
-#define SEEN_ANY_LINK "link"
-
-bool seen_expects_link(const struct persist_op_condition *c);
+#include "core/namespace/conditions/seen_symlinks.h"
 
 /* Whether the mount's operations get implied conditions.  LAST_WINS_OPTION
  * turns them off, also for those that are pending. */

@@ -2,6 +2,7 @@
 
 #include "core/namespace/conditions/condition_list.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_symlinks.h"
 #include "core/namespace/conditions/seen_table.h"
 #include "core/namespace/conditions/seen_trees.h"
 
@@ -23,7 +24,8 @@ static void decide(struct namespace *ns, struct expectation *e,
 		   schema_bytes version)
 {
 	/* The version of a stored link is not that of its name. */
-	if (!mode_is_file(s->mode) && version.len) {
+	if (!mode_is_file(s->mode) && version.len &&
+	    !seen_is_symlink_version(version)) {
 		kind = REQUIRES_NOTHING;
 		version = no_version;
 	}
@@ -35,8 +37,11 @@ static void decide(struct namespace *ns, struct expectation *e,
 static void decide_link(struct namespace *ns, struct expectation *e,
 			const struct persist_op *s)
 {
-	decide(ns, e, s, REQUIRES_NOTHING, no_version);
-	e->is_link = true;
+	const schema_bytes target = { s->bytes + s->path_len + s->to_len,
+				      s->target_len };
+	char buf[LINK_VERSION_SIZE];
+
+	decide(ns, e, s, REQUIRES_NOTHING, seen_symlink_version(target, buf));
 }
 
 /* The operation may have left its object in an unknown version. */
@@ -45,19 +50,6 @@ static void doubt(struct expectation *e, const struct persist_op *s)
 	e->unsure = true;
 	e->doubted = s->number;
 	e->print = fingerprint_of(s);
-}
-
-/* The put may have left its link.  No condition can allow both a link and a
- * version. */
-static void doubt_link(struct namespace *ns, struct expectation *e,
-		       const struct persist_op *s)
-{
-	if (e->kind == REQUIRES_VERSION) {
-		decide(ns, e, s, REQUIRES_NOTHING, no_version);
-	} else if (e->kind == REQUIRES_ABSENT) {
-		e->kind = REQUIRES_NOTHING;
-		e->is_link = true;
-	}
 }
 
 /* A worker that gives a put up reports our object unless it may not read it.
@@ -72,10 +64,8 @@ static void put_ended(struct namespace *ns, struct expectation *e,
 		decide(ns, e, s, REQUIRES_NOTHING, end->version);
 	else if (end->result == PERSIST_OP_NOT_STORABLE)
 		decide(ns, e, s, REQUIRES_ABSENT, no_version);
-	else if (condition_was_attempted(end) && !mode_is_file(s->mode))
-		doubt_link(ns, e, s);
 	else if (condition_was_attempted(end) && !e->unsure)
-		doubt(e, s);
+		doubt(e, s); /* Any doubt admits a link. */
 }
 
 static void attrs_ended(struct namespace *ns, struct expectation *e,
@@ -120,8 +110,8 @@ static void move_ended(struct namespace *ns, struct expectation *to,
 		}
 		return;
 	}
-	if (from && from->is_link && !from->unsure && end->version.len) {
-		decide_link(ns, to, s);
+	if (from && from->is_link && !is_doubted) {
+		decide(ns, to, s, from->kind, expectation_version(ns, from));
 	} else if (!from || from->kind == REQUIRES_NOTHING ||
 		   (end->version.len &&
 		    (is_doubted ||

@@ -6,6 +6,7 @@
 
 #include "base/map.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_symlinks.h"
 #include "core/namespace/conditions/seen_trees.h"
 #include "core/namespace/format.h"
 
@@ -18,9 +19,8 @@ struct seen_entry {
 	uint64_t op;   /* if the key is a path node */
 	uint32_t next; /* in its bucket */
 	uint32_t expectation;
-	uint32_t
-		others; /* for SEEN_VACATED: further operations that share it */
-	uint8_t by;     /* enum seen_key */
+	uint32_t others; /* for SEEN_VACATED: operations that share it too */
+	uint8_t by;      /* enum seen_key */
 };
 
 uint32_t expectation_new(struct namespace *ns, uint8_t kind)
@@ -98,8 +98,9 @@ void expectation_set(struct namespace *ns, struct expectation *e, uint8_t kind,
 		arena_free(&ns->arena, e->version, e->version_len);
 	e->version = ref;
 	e->version_len = (uint8_t)version.len;
-	e->kind = ref ? REQUIRES_VERSION : kind;
-	e->unsure = e->is_link = false;
+	e->is_link = seen_is_symlink_version(expectation_version(ns, e));
+	e->kind = e->is_link ? REQUIRES_NOTHING : ref ? REQUIRES_VERSION : kind;
+	e->unsure = false;
 	e->doubted = 0;
 }
 

@@ -24,7 +24,7 @@ struct expectation {
 	uint8_t version_len;
 	uint8_t kind; /* REQUIRES_NOTHING: what the name has is not known */
 	bool unsure;  /* as in struct persist_op_condition */
-	bool is_link; /* With REQUIRES_NOTHING: it has a link, or nothing. */
+	bool is_link; /* With REQUIRES_NOTHING: it has a link version. */
 	/* The object's removal was undone, so it moves with its directory. */
 	bool has_reappeared;
 };
