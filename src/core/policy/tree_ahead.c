@@ -15,6 +15,7 @@
 
 enum {
 	WEIGHTS_GROWTH = 8,
+	DOUBT_PERIODS = 6, /* Failed probes fade after so many. */
 	/* A file that misses again after more opens is in another pass. */
 	REOPENED = 4,
 };
@@ -66,7 +67,8 @@ bool tree_ahead_expire(struct tree_ahead *t)
 	}
 	for (unsigned i = 0; i < TREE_RELEASE_LAG; i++)
 		tree_hold(t, 0);
-	t->period++;
+	if (++t->period % DOUBT_PERIODS == 0 || !was_active)
+		tree_probe_forgive(t, !was_active);
 	t->is_active = false;
 	return was_active || t->n_runs;
 }
@@ -132,7 +134,7 @@ static void tree_file_read(struct tree_ahead *t, struct tree_file *f,
 		return;
 	if (ends && f->is_guess && !run->is_proven) {
 		run->is_proven = true;
-		t->doubt[run->scope] -= t->doubt[run->scope] > 0;
+		*run->doubt -= *run->doubt > 0;
 	}
 	tree_run_earn(f, bytes, ends);
 	if (run->step)
@@ -161,6 +163,19 @@ bool tree_ahead_awaits_reads(const struct tree_ahead *t, uint64_t id)
 	return f && f->run && !tree_file_is_read_through(f);
 }
 
+/* A program may read all headers first, and then the files in order. */
+static void tree_file_reopen(struct tree_ahead *t, struct tree_file *f,
+			     const struct tree_open *o)
+{
+	struct tree_streaks streaks;
+
+	if (f->run || f->opened_at >= o->at)
+		return;
+	f->opened_at = o->at;
+	streaks = tree_order_note_open(&t->order, &f->path, o->reader, f->kind);
+	tree_probe_consider(t, f, &streaks);
+}
+
 void tree_ahead_note_miss(struct tree_ahead *t, uint64_t id)
 {
 	struct tree_open o = *tree_open_slot(t, id);
@@ -171,8 +186,11 @@ void tree_ahead_note_miss(struct tree_ahead *t, uint64_t id)
 
 	if (o.id != id)
 		o = (struct tree_open){ .at = t->clock };
-	if (f &&
-	    (!tree_file_is_read_through(f) || f->opened_at + REOPENED >= o.at))
+	if (f && !tree_file_is_read_through(f)) {
+		tree_file_reopen(t, f, &o);
+		return;
+	}
+	if (f && f->opened_at + REOPENED >= o.at && f->period == t->period)
 		return;
 	if (f)
 		tree_file_free(t, f);
@@ -231,6 +249,6 @@ void tree_ahead_note_fetched(struct tree_ahead *t, uint64_t id, bool failed)
 	tree_file_move(f, NULL, TREE_FILE_OPENED);
 	f->opened_at = UINT64_MAX - REOPENED;
 	tree_file_remember(t, f);
-	tree_probe_doubt(t, run->scope);
+	tree_probe_doubt(run);
 	tree_run_end(t, run);
 }

@@ -133,6 +133,7 @@ void tree_cursor_push(struct tree_cursor *c, uint64_t dir, const char *name,
 		      struct numbering numbering)
 {
 	assert(c->depth < TREE_CURSOR_DEPTH);
+	assert(!numbering.step || numbering.at < strlen(name));
 	c->levels[c->depth++] = (struct tree_level){ .dir = dir,
 						     .name = mem_str(name),
 						     .numbering = numbering };

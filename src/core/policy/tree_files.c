@@ -63,6 +63,7 @@ void tree_file_move(struct tree_file *f, struct tree_run *run,
 	f->state = state;
 	if (!run)
 		return;
+	f->passed_at = run->opens;
 	list_push_back(&run->files[state].list, &f->of_run);
 	run->files[state].n++;
 	if (state != TREE_FILE_OPENED)
@@ -89,6 +90,7 @@ void tree_file_remember(struct tree_ahead *t, struct tree_file *f)
 	list_remove(&f->recent);
 	list_push_back(&t->recent, &f->recent);
 	t->is_active = true;
+	f->period = t->period;
 	if (t->n_recent > TREE_OPENS)
 		tree_file_free(t, list_entry(t->recent.next, struct tree_file,
 					     recent));

@@ -30,6 +30,8 @@ static struct tree_streak *streak_extend(struct tree_order *o, uint64_t key,
 		s->key == key ? o->find(o, s->ids[0]) : NULL;
 	const unsigned i = last ? tree_path_scope(last, path) : TREE_SCOPES;
 
+	if (last == path)
+		return s;
 	if (i == TREE_SCOPES) {
 		*s = (struct tree_streak){ key, { path->id }, 1, 1 };
 		return s;

@@ -23,10 +23,19 @@ enum {
 	REORDERED = 4,    /* opens by which threads overtake each other */
 };
 
-void tree_probe_doubt(struct tree_ahead *t, unsigned scope)
+void tree_probe_doubt(const struct tree_run *run)
 {
-	t->doubt[scope] += t->doubt[scope] <
-			   (scope ? DOUBT_MAX_ACROSS : (unsigned)DOUBT_MAX);
+	if (*run->doubt < (run->scope ? DOUBT_MAX_ACROSS : (unsigned)DOUBT_MAX))
+		++*run->doubt;
+}
+
+void tree_probe_forgive(struct tree_ahead *t, bool all)
+{
+	for (unsigned i = 0; i < 2 * TREE_SCOPES; i++) {
+		unsigned *doubt = &t->doubt[i % 2][i / 2];
+
+		*doubt = all ? 0 : (unsigned)excess(*doubt, 1);
+	}
 }
 
 static struct tree_file *probe_file(const struct tree_ahead *t, uint64_t id)
@@ -132,7 +141,7 @@ void tree_probe_advance(struct tree_ahead *t, struct tree_run *run)
 		probe_succeed(t, run, (unsigned)step);
 		return;
 	}
-	tree_probe_doubt(t, run->scope);
+	tree_probe_doubt(run);
 	tree_run_end(t, run);
 }
 
@@ -150,8 +159,12 @@ static struct numbering probe_numbering(const struct tree_file *first,
 					       last->path.names[scope]);
 	const struct numbering earlier = numbering_between(
 		first->path.names[0], previous->path.names[0]);
+	const struct numbering all = numbering_between(first->path.names[scope],
+						       last->path.names[scope]);
 
-	if (scope || !middle)
+	if (!all.step || all.at != n.at)
+		n.step = 0;
+	else if (scope || !middle)
 		n.step = n.step == 1;
 	else if (n.step != earlier.step || n.at != earlier.at)
 		n.step = n.step && n.step <= THREADS_MAX;
@@ -171,9 +184,10 @@ static void probe_start(struct tree_ahead *t, const struct tree_file *first,
 	struct tree_run *run = tree_run_new(t);
 
 	run->scope = scope;
+	run->doubt = &t->doubt[tree_file_is_large(last)][scope];
 	run->is_expected = is_expected;
 	run->dir_access = last->dir_access;
-	run->since = excess(first->opened_at, REORDERED);
+	run->since = excess(first->opened_at, middle ? REORDERED : 0);
 	run->credit.names = PROBE_NAMES;
 	run->probe =
 		(struct tree_probe){ .first = first->path.id,
@@ -190,8 +204,9 @@ static void probe_start(struct tree_ahead *t, const struct tree_file *first,
 static bool probe_try(struct tree_ahead *t, struct tree_file *f,
 		      const struct tree_streak *s, unsigned scope)
 {
+	const unsigned doubt = t->doubt[tree_file_is_large(f)][scope];
 	const uint64_t length = excess(most(s->by_bytes, s->by_number),
-				       (UINT64_C(1) << t->doubt[scope]) - 1);
+				       (UINT64_C(1) << doubt) - 1);
 	const struct tree_file *previous, *first;
 
 	if (length < STREAK_MIN_LARGE || s->ids[0] != f->path.id)

@@ -22,7 +22,8 @@
 enum {
 	GROWTH = 2,
 	RUNS_MAX = 256,
-	FETCHING_MAX = 1024, /* for all runs; a worker accepts 4,096 calls */
+	FETCHING_MAX = 1536, /* for all runs; a worker accepts 4,096 calls */
+	LAG_MIN = 32,        /* opens */
 };
 
 static struct tree_file *run_oldest(const struct tree_run *run,
@@ -102,13 +103,18 @@ void tree_run_adopt(struct tree_run *run, struct tree_file *f)
 		tree_run_earn(f, f->read, tree_file_is_read_through(f));
 }
 
+/* Passed guesses may hold the memory of a worker.  They are kept for twice as
+ * long as the run's slowest thread has lagged behind. */
 static void run_trim_passed(struct tree_ahead *t, struct tree_run *run)
 {
 	const struct tree_files *passed = &run->files[TREE_FILE_PASSED];
+	struct tree_file *f;
 
-	while (passed->n > UINT64_C(2) * TREE_AHEAD_FILES ||
-	       passed->bytes > TREE_AHEAD_BYTES)
-		tree_file_free(t, run_oldest(run, TREE_FILE_PASSED));
+	while ((f = run_oldest(run, TREE_FILE_PASSED)) &&
+	       (run->opens - f->passed_at > LAG_MIN + 2 * run->lag ||
+		passed->n > TREE_AHEAD_FILES ||
+		passed->bytes > TREE_AHEAD_BYTES))
+		tree_file_free(t, f);
 }
 
 void tree_run_pass(struct tree_ahead *t, struct tree_file *f)
@@ -116,6 +122,9 @@ void tree_run_pass(struct tree_ahead *t, struct tree_file *f)
 	struct tree_run *run = f->run;
 	struct tree_file *earlier;
 
+	run->opens++;
+	if (f->state == TREE_FILE_PASSED)
+		run->lag = most(run->lag, run->opens - f->passed_at);
 	while (f->state == TREE_FILE_AHEAD &&
 	       (earlier = run_oldest(run, TREE_FILE_AHEAD)) != f)
 		tree_file_move(earlier, run, TREE_FILE_PASSED);
@@ -137,6 +146,7 @@ void tree_run_absorb(struct tree_ahead *t, struct tree_run *run,
 		tree_file_move(f, run, guesses);
 	run_add_credit(run, from->credit);
 	run->since = least(run->since, from->since);
+	run->lag = most(run->lag, from->lag);
 	run->is_proven |= from->is_proven;
 	tree_run_end(t, from);
 	run_trim_passed(t, run);

@@ -29,6 +29,8 @@ struct tree_file {
 	struct list of_run;
 	struct list recent; /* in tree_ahead.recent, once it is opened */
 	uint64_t opened_at; /* tree_ahead.clock */
+	uint64_t passed_at; /* its run's `opens` */
+	uint64_t period;    /* of its last read */
 	uint64_t length, read;
 	uint64_t asked;   /* All bytes before this offset were requested. */
 	uint64_t charged; /* to its run, and not read yet */
@@ -60,7 +62,10 @@ struct tree_run {
 	struct tree_probe probe;
 	/* It takes one file in `step`, which is 0 during the probe. */
 	unsigned step, phase;
-	bool is_proven; /* A guess has been read. */
+	uint64_t opens;  /* of guesses */
+	uint64_t lag;    /* the most opens by which one was overtaken */
+	unsigned *doubt; /* in tree_ahead.doubt */
+	bool is_proven;  /* A guess has been read. */
 
 	struct tree_credit {
 		uint64_t files, bytes, names;
@@ -88,8 +93,9 @@ struct tree_ahead {
 	uint64_t last_listing;
 	unsigned fetching;
 
-	/* Counts the probes that have failed lately, by their scope. */
-	unsigned doubt[TREE_SCOPES];
+	/* Counts the probes that have failed lately, for small and for large
+	 * files, by their scope. */
+	unsigned doubt[2][TREE_SCOPES];
 	struct tree_order order;
 	struct tree_open {
 		uint64_t id, reader, at, read;
@@ -168,5 +174,7 @@ void tree_probe_consider(struct tree_ahead *t, struct tree_file *f,
 			 const struct tree_streaks *streaks);
 /* Goes on after a page.  It may end the run. */
 void tree_probe_advance(struct tree_ahead *t, struct tree_run *run);
-/* A run has failed, so the next one in that scope needs a longer streak. */
-void tree_probe_doubt(struct tree_ahead *t, unsigned scope);
+/* The run has failed, so the next such one needs a longer streak. */
+void tree_probe_doubt(const struct tree_run *run);
+/* Halves those extra lengths, or drops them. */
+void tree_probe_forgive(struct tree_ahead *t, bool all);

@@ -325,19 +325,22 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 	struct prefetch_call *a =
 		container_of(wait, struct prefetch_call, mount);
 	unsigned requests = GUESSES_MAX;
+	bool is_forbidden;
 
 	if (code) {
 		prefetch_call_fail(a, code, err);
 		return;
 	}
-	if (m->no_preload || (m->background_requests && !a->is_guess))
-		requests = 0;
-	else if (m->background_requests)
+	is_forbidden =
+		m->no_preload || (m->background_requests && !a->is_guess);
+	if (m->background_requests)
 		requests = (unsigned)least(
 			requests, share_of(a->fetcher, m->background_requests));
 	mount_put(m);
-	if (!requests)
+	if (is_forbidden)
 		prefetch_call_fail(a, -EPERM, NULL);
+	else if (!requests)
+		prefetch_call_answer(a, false);
 	else if (a->is_guess)
 		prefetch_call_queue(a, a->file->mount, requests);
 	else

@@ -218,6 +218,11 @@ bool sweep_follow(struct file *f, uint64_t offset, bool backward)
 	return f->sweep.running && !f->sweep.running->is_guess;
 }
 
+bool sweep_is_guess(const struct file *f)
+{
+	return f->sweep.running && f->sweep.running->is_guess;
+}
+
 void sweep_expect(struct file *f, uint64_t offset, uint64_t len)
 {
 	struct sweep *s = f->sweep.running;

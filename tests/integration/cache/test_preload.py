@@ -128,7 +128,8 @@ def test_what_starts_nothing(p):
     p.read(off[:100], mount="off")
     p.read(control[:100])  # Each worker reports its reads in order.
     p.fetched("control", 300 * SIZE)
-    assert (p.proxy.gets(), p.started()) == (150 + 63 + 100 + 100 + 300, 1)
+    assert (p.proxy.gets() - len(p.gets("scan")),
+            p.started()) == (63 + 100 + 100 + 300, 1)
 
 
 def test_reads_are_reported_only_while_preloading_is_on(p):

@@ -482,7 +482,52 @@ static void an_idle_run_releases_its_guesses(void **state ATTR_UNUSED)
 	assert_false(w.nodes[first + 100].is_held);
 }
 
+static void skipped_guesses_are_soon_released(void **state ATTR_UNUSED)
+{
+	const uint64_t first = add(ROOT, "%04u.jpg", 3000, KIB);
+	unsigned held = 0;
+
+	for (unsigned i = 0; i < 2000; i++)
+		if (i < 10 || draw(4))
+			read_whole(THREAD, first + i);
+	for (unsigned i = 0; i < 2000; i++)
+		held += w.nodes[first + i].is_held;
+	assert_in_range(held, 1, 40);
+	assert_int_equal(w.waits, 3);
+}
+
+static void a_streak_may_begin_with_an_unlike_name(void **state ATTR_UNUSED)
+{
+	const uint64_t first = add(ROOT, "a%u.npy", 2, KIB);
+	const uint64_t later = add(ROOT, "a_long_prefix_%u.npy", 100, KIB);
+
+	read_whole(THREAD, first);
+	read_range(later, 100, 1);
+	expect(10, 0);
+}
+
 /* ---- large files ---- */
+
+static void earlier_passes_do_not_matter(void **state ATTR_UNUSED)
+{
+	const uint64_t small = add(ROOT, "%04u.jpg", 3000, KIB);
+	const uint64_t first = add(ROOT, "s%u.parquet", 6, 20 * MIB);
+
+	for (unsigned i = 0; i < 500; i++)
+		read_whole(THREAD, small + draw(3000));
+	for (unsigned i = 0; i < 6; i++)
+		read_part(THREAD, first + i, KIB);
+	w.waits = 0;
+	read_range(first, 6, 1);
+	assert_int_equal(w.waits, 2);
+
+	while (tree_ahead_expire(w.t))
+		continue;
+	for (unsigned i = 0; i < 6; i++)
+		w.nodes[first + i].asked = 0;
+	read_range(first + 4, 2, 1);
+	assert_int_equal(w.nodes[first + 5].asked, 20 * MIB);
+}
 
 static void a_large_file_pays_for_the_next_two(void **state ATTR_UNUSED)
 {
@@ -571,6 +616,9 @@ TEST_MAIN(TEST_WITH(files_in_order_are_guessed_from_the_third_on),
 	  TEST_WITH(headers_start_no_run),
 	  TEST_WITH(a_failed_guess_ends_the_run),
 	  TEST_WITH(an_idle_run_releases_its_guesses),
+	  TEST_WITH(skipped_guesses_are_soon_released),
+	  TEST_WITH(a_streak_may_begin_with_an_unlike_name),
+	  TEST_WITH(earlier_passes_do_not_matter),
 	  TEST_WITH(a_large_file_pays_for_the_next_two),
 	  TEST_WITH(weights_pay_for_their_own_file),
 	  TEST_WITH(generated_programs_stay_within_the_limits))

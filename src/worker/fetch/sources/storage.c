@@ -452,7 +452,7 @@ int storage_source_note_failure(struct fetch *fetch, int code, struct err *err)
 	}
 	if (code != -ESTALE)
 		history_note_file(f, OUTCOME_FAILED, code);
-	if (fetch_is_guess(fetch) && !fetch->awaited)
+	if ((fetch_is_guess(fetch) || sweep_is_guess(f)) && !fetch->awaited)
 		log_info("guess failed",
 			 "file=%" PRIu64 " path=%s error=\"%s\"", f->id,
 			 f->path, err->msg);
