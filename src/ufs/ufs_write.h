@@ -130,8 +130,8 @@ struct ufs_write {
 	 * An object gets its encryption key, type and metadata instead
 	 * (ufs/http/http_original.h). */
 	const char *original;
-	/* For a put, stage and publish in an object store: the file is an edit
-	 * of `original`, which may be `path` itself, and may be missing. */
+	/* For a put, stage and publish: the file is an edit.  In an object
+	 * store, of `original`, which may be `path`, and may be missing. */
 	bool edits;
 	/* For a put, publish or new directory, if `given`: these replace the
 	 * inherited ACLs.  `access` is set before the group and the mode, so

@@ -373,7 +373,8 @@ static void put_entry(struct storage_call *op)
 	op->write.pull = pull_bytes;
 	op->write.gate = &execution_part_gate;
 	op->write.original = operation_of(op)->edited;
-	op->write.edits = op->write.original != NULL;
+	op->write.edits =
+		op->exec->req->source.path.len && !op->exec->req->source.id;
 	if (op->exec->phase == PUT_STAGE)
 		storage_call_write(op, write_ops(op)->stage, on_staged);
 	else if (op->exec->phase == PUT_PUBLISH)
