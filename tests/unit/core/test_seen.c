@@ -610,6 +610,18 @@ static void an_undone_removal_passes_on_its_version(void **state)
 	}
 }
 
+static void a_moved_directory_brings_its_own_names(void **state ATTR_UNUSED)
+{
+	tree_learn(&t, "/m", false, false, 0, "d/", "e/");
+	tree_learn(&t, "/m/d", true, true, 0, "f=3");
+	tree_learn(&t, "/m/e", true, true, 0, "g=4");
+	remove_entry("/m/d/f", REMOVE_FILE, 0);
+	remove_entry("/m/d", REMOVE_ALL, 0);
+	move("/m/e", "/m/d", 0);
+	create_again("/m/d/f", 0);
+	assert_string_equal(last_condition(), "absent");
+}
+
 static void a_check_corrects_only_what_it_has_compared(void **state ATTR_UNUSED)
 {
 	schema_bytes version;
@@ -678,6 +690,7 @@ TEST_MAIN(SEEN_TEST(a_lone_writer_meets_each_condition),
 	  SEEN_TEST(a_vanished_source_leaves_the_target),
 	  SEEN_TEST(a_touch_ignores_an_earlier_ctime),
 	  SEEN_TEST(an_undone_removal_passes_on_its_version),
+	  SEEN_TEST(a_moved_directory_brings_its_own_names),
 	  SEEN_TEST(a_check_corrects_only_what_it_has_compared),
 	  SEEN_TEST(awaited_and_unchecked_changes_have_none),
 	  SEEN_TEST(the_option_lets_the_last_upload_win),

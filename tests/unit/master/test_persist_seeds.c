@@ -15,6 +15,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "runtime/report/log.h"
+
 enum { CHANGES = 150, ENTRIES = 2 * CHANGES, PATH = 200 };
 
 static struct entry {
@@ -238,6 +240,18 @@ static void check_namespace(void)
 		fail_msg("seed %u: %zu entries, not %zu", seed, n, n_model);
 }
 
+/* A leader's warnings end with its term, but the log stays. */
+static void check_log(void)
+{
+	char *lines = log_last_lines(0);
+	const bool is_clean =
+		!strstr(lines, "another writer") && !strstr(lines, "conflict");
+
+	free(lines);
+	if (!is_clean)
+		fail_msg("seed %u: a conflict or a dropped removal", seed);
+}
+
 static void run_seed(void)
 {
 	const struct fake_ufs_faults faults = { .max_ms = 1 + draw(1500),
@@ -256,6 +270,7 @@ static void run_seed(void)
 			persist_once("", false, 0);
 		if (draw(25) == 0)
 			break_something();
+		check_log();
 	}
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
 	persist("");
@@ -263,6 +278,7 @@ static void run_seed(void)
 	run(30000);
 	check_bucket();
 	check_namespace();
+	check_log();
 	if (strstr(warnings(), "another writer"))
 		fail_msg("seed %u: %s", seed, f.text);
 }
@@ -282,7 +298,7 @@ static void run_seeds(void **state, unsigned first, unsigned last)
 static void the_bucket_converges_to_the_namespace(void **state)
 {
 	/* These have found faults. */
-	static const unsigned more[] = { 27, 37, 43, 125, 404, 506, 556 };
+	static const unsigned more[] = { 27, 37, 43, 125, 404, 506, 556, 1018 };
 	const char *given = getenv("PERSIST_SEEDS");
 	unsigned first = 1, last = 8;
 	char *comma;

@@ -35,12 +35,13 @@ static void link_file(struct namespace *ns, uint32_t slot, uint32_t ref)
 
 /* ---- the expectation of a name ---- */
 
-/* Whether a directory above `path` is moved away after the operation `op`. */
+/* Whether a directory above `path` is moved away or into place after the
+ * operation `op`, which was then about another directory's entry. */
 static bool is_moved_after(const struct namespace *ns, uint32_t mount,
 			   schema_bytes path, uint64_t op)
 {
 	schema_bytes name = { &mount, sizeof(mount) };
-	uint32_t node = 0;
+	uint32_t node = 0, in;
 
 	for (size_t at = 0;
 	     at < path.len && (node = node_below(ns, node, name));
@@ -50,6 +51,10 @@ static bool is_moved_after(const struct namespace *ns, uint32_t mount,
 		name.ptr = path_component(path.ptr, path.len, &at, &name.len);
 		if (!name.ptr)
 			break;
+		in = node_of(ns, node)->move_in;
+		if (in &&
+		    ((const struct persist_op *)at_ref(ns, in))->number > op)
+			return true;
 	}
 	return false;
 }
