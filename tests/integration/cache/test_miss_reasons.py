@@ -95,6 +95,8 @@ def test_data_that_does_not_fit(cluster, bucket, evictor, files):
 
 def test_a_data_set_that_returns_in_place_of_idle_data(cluster, bucket):
     cache = Cache(cluster, bucket, "lru", "1s", old=[1] * 8, new=[1] * 24)
+    # Files that are read ahead get grants, which delay their eviction.
+    cluster.fs("updateMount", "/s", "--option", "acached.preload=false")
     cache.read("old")
     cache.read("new")
     cache.explains("old/7", "evicted")
