@@ -9,8 +9,9 @@
  * Some servers answer with status 400, and Amazon denies If-Match to those who
  * may not read the object.  After such a response the condition is checked only
  * by a HEAD.  If the request then succeeds, the header was probably the cause,
- * and later lenient conditions omit it.  Any other condition always tries the
- * header first, and fails if the HEAD does.
+ * and later lenient conditions omit it.  Any other condition does without the
+ * header only after status 400 has come twice, and never on Amazon.  It fails
+ * if the HEAD does.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -124,8 +125,11 @@ bool s3_condition_is_suspect(struct http_step *s, int code)
 	const bool if_match = http_step_field(s, "If-Match") != NULL;
 
 	if (s->upload.unsure ||
-	    !(if_match || http_step_field(s, "If-None-Match")) ||
-	    (status != 400 && !s->write->w->condition.lenient))
+	    !(if_match || http_step_field(s, "If-None-Match")))
+		return false;
+	if (!s->write->w->condition.lenient &&
+	    (status != 400 ||
+	     s3_config_is_amazon(&s3_write_of(s->write)->s3->config)))
 		return false;
 	if (status == 404)
 		return if_match && s3_step_refused(s, "NoSuchKey");
@@ -150,8 +154,9 @@ void s3_publish_sent(struct http_step *s, int code)
 	if (!code && if_match)
 		x->s3->bare_etags = if_match[0] != '"';
 	x->s3->no_conditions[x->publisher] |= unknown;
-	if (rejected)
+	if (rejected && (x->was_rejected || x->http.w->condition.lenient))
 		x->suspect = publish_rejection(x);
+	x->was_rejected = rejected;
 	if (unknown || rejected)
 		publish_choose_header(x);
 	/* A slow request gets status 200, with the error in the body. */

@@ -21,6 +21,7 @@ struct s3_write {
 	/* While the request is repeated without its condition: the flag in
 	 * struct s3 that its success sets.  Otherwise NULL. */
 	bool *suspect;
+	bool was_rejected; /* The header may have failed the last attempt. */
 
 	/* for a multipart upload */
 	char *upload_id; /* URL-encoded */

@@ -139,6 +139,7 @@ def test_a_head_replaces_a_rejected_header(job, s3, header):
     assert s3.get("raced") == b"theirs"
 
 
+@pytest.mark.parametrize("job", ["other"], indirect=True)
 def test_mv_is_stored_although_its_header_is_rejected(job, s3):
     """mv and `set -C` require a free name."""
     refuse(s3, header=(400, "InvalidArgument"))
@@ -166,6 +167,20 @@ def test_an_explicit_condition_always_tries_its_header(job, s3):
     assert status == 0 and not faults, messages
     assert [q.is_conditional() for q in s3.requests
             if (q.operation, q.key) == ("put", "exclusive")] == [True]
+
+
+def test_a_passing_400_costs_no_explicit_condition(job, s3):
+    """Only a server other than Amazon's can reject the header, by two 400s."""
+    faults = [S3Error(400, "InvalidArgument")] * (3 if job.is_amazon else 1)
+
+    def fail(q):
+        if q.operation == "put" and faults:
+            raise faults.pop()
+    s3.before = fail
+    status, messages = job.run(
+        "(set -C; echo 1 >out/exclusive); sync_; echo 2 >out/plain")
+    assert status == 0 and not faults, messages
+    assert all(q.is_conditional() for q in s3.requests if q.operation == "put")
 
 
 def test_the_header_replaces_a_denied_head(job, s3):
