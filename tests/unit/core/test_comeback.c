@@ -276,6 +276,20 @@ static void a_tree_of_an_older_format_is_closed(void **state ATTR_UNUSED)
 	assert_back_private("/m/top/f");
 }
 
+/* The owner of a directory need not own its entries. */
+static void an_older_tree_does_not_go_to_its_owner(void **state ATTR_UNUSED)
+{
+	tree_finalize(&t, FORMAT_0_9);
+	remount_for(50);
+	store_private("/m/top/f");
+	tree_finalize(&t, FORMAT_0_10);
+	remove_entry("/m/top", REMOVE_ALL, 0);
+	fail_first(REFUSED);
+	settle();
+	assert_back_private("/m/top/f");
+	mount_uid = 0;
+}
+
 /* ---- single files ---- */
 
 static void a_long_path_comes_back_private(void **state ATTR_UNUSED)
@@ -384,6 +398,32 @@ static void a_stored_file_ends_those_of_its_target(void **state ATTR_UNUSED)
 	assert_true(may_read("/m/f", 9, 9));
 }
 
+static void that_also_holds_in_a_renamed_directory(void **state ATTR_UNUSED)
+{
+	store_private("/m/top/f");
+	write_public("/m/tmp");
+	persist_all();
+	move("/m/tmp", "/m/top/f", 0);
+	move("/m/top", "/m/new", 0);
+	persist_all();
+	find("/m/new/f");
+	assert_true(may_read("/m/new/f", 9, 9));
+}
+
+static void a_first_rename_does_not_open_a_second_target(
+	void **state ATTR_UNUSED)
+{
+	store_private("/m/f");
+	write_public("/m/tmp");
+	persist_all();
+	move("/m/tmp", "/m/g", 0);
+	move("/m/g", "/m/f", 0);
+	end_first_with((struct persist_op_end){ .version = bytes("new") });
+	fail_first(REFUSED);
+	settle();
+	assert_back_private("/m/f");
+}
+
 static void a_spared_object_stays_private(void **state ATTR_UNUSED)
 {
 	store_private("/m/top/f");
@@ -429,6 +469,7 @@ TEST_MAIN(TEST_WITH(the_entries_of_a_tree_come_back_private),
 	  TEST_WITH(a_job_keeps_its_own_files),
 	  TEST_WITH(a_chmod_after_the_rename_counts),
 	  TEST_OLD(a_tree_of_an_older_format_is_closed),
+	  TEST_OLD(an_older_tree_does_not_go_to_its_owner),
 	  TEST_WITH(a_long_path_comes_back_private),
 	  TEST_WITH(a_new_directory_does_not_expose_a_file),
 	  TEST_WITH(a_later_rename_takes_the_permissions_along),
@@ -436,6 +477,8 @@ TEST_MAIN(TEST_WITH(the_entries_of_a_tree_come_back_private),
 	  TEST_WITH(a_failed_rename_does_not_open_its_target),
 	  TEST_WITH(a_lost_file_does_not_open_its_target),
 	  TEST_WITH(a_stored_file_ends_those_of_its_target),
+	  TEST_WITH(that_also_holds_in_a_renamed_directory),
+	  TEST_WITH(a_first_rename_does_not_open_a_second_target),
 	  TEST_WITH(a_spared_object_stays_private),
 	  TEST_WITH(a_conflict_name_stays_private),
 	  TEST_WITH(a_file_outlives_a_directory_of_its_name))

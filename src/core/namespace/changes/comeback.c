@@ -178,23 +178,45 @@ void comeback_op_failed(struct namespace *ns, const struct persist_op *s)
 	hold_for_op(ns, s, persist_op_path(s), &access, bound);
 }
 
+/* Finds the name that a put or a move writes, after the later moves of its
+ * directory.  A later move of the file itself has yet to replace its target. */
+static bool target_find(const struct namespace *ns, const struct persist_op *s,
+			struct place *out)
+{
+	const schema_bytes path = s->kind == PERSIST_OP_MOVE
+					  ? persist_op_to(s)
+					  : persist_op_path(s);
+	const char *slash = memrchr(path.ptr, '/', path.len);
+	const size_t skip =
+		slash ? (size_t)(slash - (const char *)path.ptr) + 1 : 0;
+
+	out->dir = slash ? entry_after_moves(
+				   ns, s, (schema_bytes){ path.ptr, skip - 1 })
+			 : entry_at(ns, s->mount, (schema_bytes){ "", 0 });
+	if (!out->dir || !is_dir(ns, out->dir))
+		return false;
+	out->rest = (schema_bytes){ (const char *)path.ptr + skip,
+				    path.len - skip };
+	out->entry = tree_child(ns, out->dir, out->rest.ptr, out->rest.len);
+	return true;
+}
+
 /* Permissions that a later change has left at the name must stay. */
 static void file_op_done(struct namespace *ns, const struct persist_op *s,
 			 schema_bytes version)
 {
-	const bool moves = s->kind == PERSIST_OP_MOVE;
-	const bool deletes = s->kind == PERSIST_OP_DELETE;
 	struct place p;
 
-	if ((!moves && !deletes && s->kind != PERSIST_OP_PUT) ||
-	    !place_find(ns, s->mount,
-			moves ? persist_op_to(s) : persist_op_path(s), &p) ||
-	    !p.is_name)
-		return;
-	if (deletes ? (!p.entry || is_dir(ns, p.entry)) &&
-			      node_of(ns, s->node)->covers == 1
-		    : version.len && is_entry_of(ns, s, p.entry))
+	if (s->kind == PERSIST_OP_DELETE) {
+		if (place_find(ns, s->mount, persist_op_path(s), &p) &&
+		    p.is_name && (!p.entry || is_dir(ns, p.entry)) &&
+		    node_of(ns, s->node)->covers == 1)
+			file_access_release(ns, p.dir, p.rest);
+	} else if ((s->kind == PERSIST_OP_MOVE || s->kind == PERSIST_OP_PUT) &&
+		   version.len && target_find(ns, s, &p) &&
+		   is_entry_of(ns, s, p.entry)) {
 		file_access_release(ns, p.dir, p.rest);
+	}
 }
 
 void comeback_op_done(struct namespace *ns, const struct persist_op *s,
