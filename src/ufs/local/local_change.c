@@ -17,7 +17,6 @@
 #include "ufs/ufs_temporary.h"
 
 enum { HOLE = 4096, WRITE_BEHIND = 1 << 20, COMPARE_BYTES = 256 << 10 };
-enum { COPY_BYTES = 4 << 20 };
 
 int local_failed(struct ufs_write *w, const char *call)
 {
@@ -380,27 +379,6 @@ int local_file_write(const struct local_file *f, const struct ufs_pull *bytes)
 	return 0;
 }
 
-int local_file_copy(struct ufs_write *w, int from, const struct local_file *f)
-{
-	struct ufs_pull part = { .buf = mem_alloc(COPY_BYTES) };
-	int rv = 0;
-
-	for (; !rv && part.offset < w->stat.size; part.offset += part.len) {
-		const ssize_t n = io_read_at(from, part.buf, COPY_BYTES,
-					     (off_t)part.offset);
-
-		part.len = n > 0 ? (size_t)n : 0;
-		if (!part.len)
-			rv = ufs_write_stale(w);
-		else if ((rv = local_file_write(f, &part)))
-			err_set(&w->err, rv, "write: %s", err_text(rv));
-		else
-			rv = local_check_may_publish(w);
-	}
-	free(part.buf);
-	return rv;
-}
-
 int local_file_sync(const struct local *l, struct ufs_write *w,
 		    const struct local_file *f)
 {
@@ -543,68 +521,6 @@ int local_discard(const struct local *l, struct ufs_write *w)
 
 /* Names. */
 
-/* Whether the change would show as a write under the file's other names. */
-static bool retimes_other_links(const struct ufs_write *w, int fd,
-				const struct ufs_stat *before)
-{
-	struct stat sb;
-
-	return S_ISREG(before->mode) && w->stat.mtime_ns &&
-	       w->stat.mtime_ns != before->mtime_ns && fstat(fd, &sb) == 0 &&
-	       sb.st_nlink > 1;
-}
-
-/* Creates an empty file with the owner, group, mode and ACL of w->path. */
-static int file_create_alike(const struct local *l, struct ufs_write *w,
-			     const struct ufs_stat *original,
-			     struct local_file *f)
-{
-	struct ufs_write alike = { .stat = *original, .original = w->path };
-	struct ufs_stat st;
-	int rv = local_file_create(l, w, f);
-
-	if (!rv)
-		rv = local_copy_attrs(l, &alike, f->fd);
-	if (!rv)
-		rv = local_stat_fd(w, f->fd, &st);
-	if (!rv && (st.uid != original->uid || st.gid != original->gid ||
-		    st.mode != original->mode))
-		rv = -EPERM;
-	return rv;
-}
-
-/* Hard links are shown as separate files, and their versions have the mtime.
- * So a name that gets another time becomes a copy, as in an overwrite.  Returns
- * false if the name still has the file `fd`, as when there is no space. */
-static bool change_attrs_of_copy(const struct local *l, struct ufs_write *w,
-				 int fd, const struct ufs_stat *before, int *rv)
-{
-	struct local_file f;
-	bool has_changed;
-
-	w->stat.size = before->size;
-	w->condition = (struct ufs_condition){ .kind = UFS_IF_VERSION,
-					       .version = before->version,
-					       .lenient = true };
-	*rv = file_create_alike(l, w, before, &f);
-	if (!*rv)
-		*rv = local_file_copy(w, fd, &f);
-	if (!*rv)
-		*rv = local_file_sync(l, w, &f);
-	if (!*rv)
-		*rv = local_file_publish(w, &f);
-	has_changed = !*rv || (f.place.dir >= 0 && !has_name(fd, &f.place));
-	local_file_close(&f);
-	if (!*rv)
-		w->was = before->version;
-	else if (has_changed)
-		*rv = err_set(&w->err, -EAGAIN,
-			      "it was replaced while its time was being set");
-	else
-		*rv = w->err.code = 0;
-	return has_changed;
-}
-
 static int change_attrs(const struct local *l, struct ufs_write *w,
 			const struct local_place *at)
 {
@@ -621,11 +537,6 @@ static int change_attrs(const struct local *l, struct ufs_write *w,
 	if (!rv && (fd < 0 || (before.mode ^ w->stat.mode) & S_IFMT))
 		rv = err_set(&w->err, -ENOENT,
 			     "the path now names a different type of file");
-	if (!rv && retimes_other_links(w, fd, &before) &&
-	    change_attrs_of_copy(l, w, fd, &before, &rv)) {
-		close(fd);
-		return rv;
-	}
 	if (!rv)
 		rv = local_check_may_publish(w);
 	if (!rv && w->original)

@@ -54,8 +54,6 @@ int local_file_create_in_place(struct ufs_write *w, struct local_file *f);
 /* Writes a range; safe to call from several threads at once.  Blocks of zeros
  * become holes.  Sets no error message. */
 int local_file_write(const struct local_file *f, const struct ufs_pull *bytes);
-/* Writes the first w->stat.size bytes of `from`, or returns -ESTALE. */
-int local_file_copy(struct ufs_write *w, int from, const struct local_file *f);
 /* Sets the file's length and attributes, and syncs it. */
 int local_file_sync(const struct local *l, struct ufs_write *w,
 		    const struct local_file *f);

@@ -19,9 +19,12 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/io.h"
 #include "ufs/local/local_change.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
+
+enum { COPY_BYTES = 4 << 20 };
 
 static bool have_same_xattr(int a, int b, const char *name)
 {
@@ -163,9 +166,23 @@ static int staged_open(const struct local *l, struct ufs_write *w,
 static int staged_copy(struct ufs_write *w, const struct staged_file *s,
 		       struct local_file *f)
 {
-	const int rv = local_file_create_in_place(w, f);
+	struct ufs_pull part = { .buf = mem_alloc(COPY_BYTES) };
+	int rv = local_file_create_in_place(w, f);
 
-	return rv ? rv : local_file_copy(w, s->fd, f);
+	for (; !rv && part.offset < w->stat.size; part.offset += part.len) {
+		const ssize_t n = io_read_at(s->fd, part.buf, COPY_BYTES,
+					     (off_t)part.offset);
+
+		part.len = n > 0 ? (size_t)n : 0;
+		if (!part.len)
+			rv = ufs_write_stale(w);
+		else if ((rv = local_file_write(f, &part)))
+			err_set(&w->err, rv, "write: %s", err_text(rv));
+		else
+			rv = local_check_may_publish(w);
+	}
+	free(part.buf);
+	return rv;
 }
 
 /* Makes the staged file, or else a copy, the temporary file in f->place. */

@@ -11,7 +11,6 @@ from test_lone_writer import Job
 OLD, TOUCHED = 1_500_000_000, 1_600_000_000
 # The command, and the contents that it leaves, by the suffix of the name.
 CHANGES = {
-    "touch": ("touch -c -d @%d {0}" % TOUCHED, {"": "old\n"}),
     "chmod": ("chmod 600 {0}", {"": "old\n"}),
     "overwrite": ("echo newer >{0}", {"": "newer\n"}),
     "append": ("echo more >>{0}", {"": "old\nmore\n"}),
@@ -61,20 +60,18 @@ def test_any_change_follows_any_other(job, top, between):
     for name in expected:
         first, second, end = name.split("-")
         own = first if end[0] == "a" else second
-        if own in ("touch", "chmod", "rename"):
-            assert (top / name).stat().st_mtime == (
-                TOUCHED if own == "touch" else OLD), name
+        if own in ("chmod", "rename"):
+            assert (top / name).stat().st_mtime == OLD, name
     assert (top / "chmod-chmod-a").samefile(top / "chmod-chmod-b")
 
 
-def test_a_recursive_removal_follows_a_touch(program, job, top):
-    (top / "d").mkdir()
-    link(top / "a", top / "d/b")
-    (top / "a").chmod(0o750)
-    status, messages = job.run("ls -lR out >&2; touch -c out/a; sync_\n"
-                               "%s fs rm -R out/d >&2" % program)
-    assert (status, contents(top)) == (0, {"a": "old\n"}), messages
-    assert (top / "a").stat().st_mode & 0o777 == 0o750
+def test_a_touch_keeps_the_link_and_looks_like_a_write(job, top):
+    """A copy would lose the writes of a program that has the file open."""
+    link(top / "a", top / "b")
+    status, messages = job.run("ls -l out >&2; touch -c -d @%d out/a; sync_\n"
+                               "rm out/b" % TOUCHED)
+    assert (status, (top / "a").stat().st_mtime) == (0, TOUCHED), messages
+    assert (top / "a").samefile(top / "b") and "another writer" in messages
 
 
 def test_an_append_keeps_a_change_that_only_the_ctime_shows(job, top):

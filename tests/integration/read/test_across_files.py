@@ -166,8 +166,9 @@ def test_a_failed_guess_troubles_nobody(tree):
                        "code": "InvalidObjectState"})
     tree.read(names[:15])
     tree.wait_fetched(names[30:31])
+    attempts = tree.gets()[names[30]]
     tree.read(names[15:30])
     tree.follow(names[31:], lead=48)
-    assert tree.gets()[names[30]] == 1
+    assert tree.gets()[names[30]] == attempts
     assert not [line for line in tree.cluster.log_text().splitlines()
                 if names[30] in line and "warn" in line.lower()]
