@@ -68,7 +68,8 @@ def remote(cluster, bucket, workdir):
 def test_a_small_file_takes_one_call_that_counts_as_its_open(remote, profile):
     remote.mount("-o", profile, "--set", "fuse.loops=1")
     for result in ("miss", "remote"):
-        fuse, worker = remote.read(remote.names)
+        # Backwards, so that no file is fetched ahead.
+        fuse, worker = remote.read(remote.names[::-1])
         # An open goes to the worker while a lease is being renewed.
         assert fuse.get(CALLS % "open", 0) < FILES / 2
         assert fuse[OPENS % result] == worker[OPENS % result] == FILES
