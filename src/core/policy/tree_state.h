@@ -116,7 +116,8 @@ static inline bool tree_file_is_large(const struct tree_file *f)
 
 static inline bool tree_file_is_read_through(const struct tree_file *f)
 {
-	return f->read && f->read >= f->length / 4 * 3;
+	return f->read && f->length - f->read <=
+				  f->length / (tree_file_is_large(f) ? 4 : 16);
 }
 
 /* ---- tree_files.c ---- */

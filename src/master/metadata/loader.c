@@ -419,7 +419,10 @@ static void stat_absent(struct stat_op *s)
 
 	listing_note(l, s->dir, s->hash, s->asked, false);
 	listing_policy_missed(&l->policy, s->dir);
-	negative_add(&l->negative, s->dir, s->name, s->len, s->asked_ms);
+	/* From the answer on, or a slow storage would be asked again for the
+	 * create that follows. */
+	negative_add(&l->negative, s->dir, s->name, s->len,
+		     loop_now_ms(l->o.loop));
 	if (namespace_child(tree(l), s->dir, s->name, s->len, &v)) {
 		stat_end(s, -ENOENT);
 		return;

@@ -2,8 +2,9 @@
  * Decides whether an unknown name counts as missing without a request of its
  * own (loader.h).
  *
- * A lookup, a listing or a check (absence.h) shows that for the negative TTL,
- * from the time of its first request.  Only writers trust a listing for longer.
+ * A listing or a check (absence.h) shows that for the negative TTL from its
+ * first request, and a lookup from its answer.  Only writers trust a listing
+ * for longer.
  */
 
 #include <sys/param.h>

@@ -296,13 +296,15 @@ static void a_slow_listing_ages_from_its_first_page(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/m/c/0/new", false), 0);
 }
 
-static void a_slow_lookup_ages_from_its_request(void **state ATTR_UNUSED)
+static void a_slow_lookup_ages_from_its_answer(void **state ATTR_UNUSED)
 {
 	prepare(1, 1);
 	fake_ufs_set(f.bucket,
 		     &(struct fake_ufs_faults){ .stat_back_ms = TTL_MS / 2 });
 	assert_int_equal(stat_path("/m/c/0/new", false), -ENOENT);
 	fake_ufs_put(f.bucket, "c/0/new", 1);
+	sim_run(f.loop, TTL_MS / 2);
+	assert_int_equal(stat_path("/m/c/0/new", false), -ENOENT);
 	sim_run(f.loop, TTL_MS / 2);
 	assert_int_equal(stat_path("/m/c/0/new", false), 0);
 }
@@ -522,7 +524,7 @@ TEST_MAIN(TEST_WITH(a_first_listing_answers_waiting_misses),
 	  TEST_WITH(a_failed_renewal_extends_nothing),
 	  TEST_WITH(a_writer_pays_for_a_check_of_its_tree),
 	  TEST_WITH(a_slow_listing_ages_from_its_first_page),
-	  TEST_WITH(a_slow_lookup_ages_from_its_request),
+	  TEST_WITH(a_slow_lookup_ages_from_its_answer),
 	  TEST_WITH(a_failed_check_proves_nothing),
 	  TEST_WITH(lookups_do_not_wait_for_a_stalled_check),
 	  TEST_WITH(only_object_stores_are_checked))
