@@ -37,7 +37,7 @@ static bool has_room_for_guess(const struct fetch *fetch)
 	store_totals(fetcher->store, &t);
 	return store_preload_room(fetcher->store, &fetch->file->rules) >
 	       fetcher->fetches.filling +
-		       least(t.capacity / 2, fetcher->prefetch.max_bytes);
+		       least(t.capacity / 4, fetcher->prefetch.max_bytes);
 }
 
 enum outcome caching_outcome(const struct fetch *fetch)

@@ -423,6 +423,15 @@ struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end)
 	return fetch_submit(fetch_new(f, at, end, 0, false), true);
 }
 
+struct fetch *fetch_start_guess(struct file *f, uint64_t at, uint64_t end)
+{
+	struct fetch *fetch = fetch_new(f, at, end, 0, false);
+
+	fetch->preload = true;
+	fetch->fill.purpose = STORE_FOR_PRELOAD;
+	return fetch_submit(fetch, false);
+}
+
 struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
 				uint32_t instead_of)
 {

@@ -51,6 +51,8 @@ struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 			  uint32_t instead_of);
 /* The same for a load job.  The storage serves readers' fetches first. */
 struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end);
+/* The same for a guess of read-ahead (fetch_is_guess()). */
+struct fetch *fetch_start_guess(struct file *f, uint64_t at, uint64_t end);
 /* Like fetch_start(), but does not extend the range to all of a small file. */
 struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
 				uint32_t instead_of);

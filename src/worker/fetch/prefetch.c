@@ -162,17 +162,13 @@ static void prefetch_call_step(struct prefetch_call *a)
 static void prefetch_call_guess(struct prefetch_call *a)
 {
 	struct file *f = a->file;
-	const uint64_t at = readahead_first_missing(f, 0, a->len);
+	uint64_t at = readahead_first_missing(f, 0, a->len);
 
 	if (at < a->len)
 		metric_add(METRIC_guessed_files, 1);
-	for (uint64_t from = at; from < a->len;) {
-		struct fetch *fetch = fetch_start(f, from, a->len, 0);
-
-		fetch->preload = true;
-		fetch->fill.purpose = STORE_FOR_PRELOAD;
-		from = readahead_first_missing(f, fetch->end, a->len);
-	}
+	while (at < a->len)
+		at = readahead_first_missing(
+			f, fetch_start_guess(f, at, a->len)->end, a->len);
 }
 
 /* Runs once the file's info and the set of workers are known. */

@@ -159,16 +159,27 @@ def test_a_warm_epoch_lists_nothing(tree):
     assert (tree.listings(), tree.guessed()) == before
 
 
-def test_a_failed_guess_troubles_nobody(tree):
+@pytest.mark.parametrize("status, code", [
+    (403, "InvalidObjectState"), (403, "AccessDenied"), (500, "InternalError")])
+def test_a_failed_guess_troubles_nobody(tree, status, code):
     names = tree.put(hashed())
     tree.start()
-    tree.proxy.inject({"fault": "status", "status": 403, "key": names[30],
-                       "code": "InvalidObjectState"})
+    tree.proxy.inject({"fault": "status", "status": status, "key": names[30],
+                       "code": code})
     tree.read(names[:15])
     tree.wait_fetched(names[30:31])
-    attempts = tree.gets()[names[30]]
     tree.read(names[15:30])
     tree.follow(names[31:], lead=48)
-    assert tree.gets()[names[30]] == attempts
+    assert tree.gets()[names[30]] <= 2
     assert not [line for line in tree.cluster.log_text().splitlines()
-                if names[30] in line and "warn" in line.lower()]
+                if "level=warn" in line and "retrying" not in line]
+
+
+def test_a_reader_outlasts_the_errors_of_its_guess(tree):
+    names = tree.put(hashed()[:40])
+    tree.start()
+    tree.proxy.inject(*({"fault": "status", "status": 500, "key": name,
+                         "code": "InternalError", "count": 3}
+                        for name in names[3:8]))
+    tree.read(names)
+    assert tree.guessed() and tree.gets()[names[3]] == 4

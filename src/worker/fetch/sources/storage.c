@@ -30,6 +30,8 @@
 #include "runtime/report/log_job.h"
 
 /* The steps of a read, in order. */
+enum { GUESS_ATTEMPTS = 2 };
+
 static void storage_source_read(struct fetch *fetch);
 static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		     const struct err *err);
@@ -50,6 +52,11 @@ static void storage_source_start(struct fetch *fetch)
 	fetch->source = SOURCE_UFS;
 	fetch->needs_storage = true;
 	storage_source_read(fetch);
+}
+
+static bool is_unwanted_guess(const struct fetch *fetch)
+{
+	return fetch_is_guess(fetch) && !fetch_is_read(fetch);
 }
 
 /* Sets up the request, also for a read through the relay. */
@@ -73,6 +80,7 @@ static void storage_source_prepare(struct fetch *fetch)
 		.version = &s->version,
 		.whole = fetch_gap(fetch) == f->length,
 		.background = fetch_is_background(fetch),
+		.attempts = is_unwanted_guess(fetch) ? GUESS_ATTEMPTS : 0,
 		.awaited = &fetch->awaited,
 		.progress = on_ufs_progress,
 	};
@@ -267,6 +275,23 @@ static void on_refreshed(struct mount_wait *wait, struct open_mount *m,
 	storage_source_give_up(fetch, "the storage denied access");
 }
 
+/* A guess has had few attempts, so its failure is no fault of the storage.  A
+ * reader that has come meanwhile gets the usual ones. */
+static void storage_source_end_guess(struct fetch *fetch, int code)
+{
+	struct err err = fetch->storage.ufs.err;
+
+	storage_use_end(&fetch->storage.use, -ECANCELED);
+	if (is_unwanted_guess(fetch))
+		fetch->report->failed(
+			fetch, storage_source_note_failure(fetch, code, &err),
+			&err);
+	else if (fetch->got == fetch->kept)
+		storage_source_read(fetch);
+	else
+		storage_source_give_up(fetch, "read-ahead has failed");
+}
+
 static void on_ufs(struct ufs_req *req, ssize_t n)
 {
 	struct fetch *fetch = container_of(req, struct fetch, storage.ufs);
@@ -285,6 +310,12 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 		return;
 	}
 	code = storage_source_verify(fetch, n);
+	if (req->attempts && code && code != -ECANCELED && !fetch->cancelled &&
+	    !storage_source_is_miss(code)) {
+		mount_put(mount);
+		storage_source_end_guess(fetch, code);
+		return;
+	}
 	/* If access was denied, the read is repeated with the master's current
 	 * credentials, unless that was just tried. */
 	if ((code == -EACCES || code == -EPERM) && !fetch->cancelled) {
