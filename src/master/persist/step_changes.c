@@ -5,6 +5,11 @@
  * Background commits of open files, attribute changes and `must_cache` files
  * *bypass* the steps: they wait for nothing, nothing waits for them, and
  * claims.c schedules them.
+ *
+ * We cannot know which files announce others, so every *small* file is ordered
+ * as a marker.  A file is small below 1 MiB.  Below 256 MiB, it is also small
+ * if its name is hidden, or if a pending file in or below its directory is over
+ * eight times as large.
  */
 
 #include <assert.h>

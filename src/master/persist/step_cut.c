@@ -1,4 +1,11 @@
-/* Chooses the moment of a cut (step_cut.h). */
+/*
+ * Chooses the moment of a cut (step_cut.h).
+ *
+ * A step is due when its job has paused for 2 s, or after 15 s without a pause.
+ * To keep a checkpoint together, it goes on while the job fills a new
+ * directory: a file there is open, or has changed in the last 2 s.  Each
+ * directory gets that wait once, for at most `acached.step-wait`.
+ */
 
 #include "master/persist/step_cut.h"
 

@@ -1,4 +1,9 @@
-/* Implements sweep.h: fetches a whole file in parallel. */
+/*
+ * Implements sweep.h: fetches a whole file in parallel.
+ *
+ * A sweep ends after 2 s or 512 MiB without a read, which bounds the waste if
+ * the program wants only a few tensors.
+ */
 
 #include "worker/fetch/sweep.h"
 
