@@ -36,9 +36,9 @@ struct fake_ufs_faults {
 	unsigned lose_per_million;
 	/* No path can begin with this, -EILSEQ; may be NULL. */
 	const char *impossible;
-	/* Paths that contain these texts get ERR_REFUSED: as the source of a
-	 * copy or rename, and when they are written or removed.  May be NULL.
-	 */
+	/* Paths that contain these texts get `code`, or ERR_REFUSED if it is 0:
+	 * as the source of a copy or rename, and when they are written or
+	 * removed.  May be NULL. */
 	const char *archived, *locked;
 	const char *undeletable; /* The same for removals, with -EACCES. */
 };

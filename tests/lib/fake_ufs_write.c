@@ -527,7 +527,7 @@ static void finish(struct write *x)
 	if (!rv && w->to)
 		rv = fake_check_path(&x->h->ufs, w->to, NULL);
 	if (!rv && is_refused(x))
-		rv = ERR_REFUSED;
+		rv = f->faults.code ? f->faults.code : ERR_REFUSED;
 	for (size_t i = 0; !rv && f->faults.undeletable && i < w->n_paths; i++)
 		rv = strstr(w->paths[i], f->faults.undeletable) ? -EACCES : 0;
 	if (!rv)

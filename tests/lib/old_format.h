@@ -2,9 +2,9 @@
  * Chooses the format in which a test's clusters and namespaces begin
  * (sim_master.h, disk_journal.h and tree.h).
  *
- * That is the newest one, as in a real new cluster.  A test about an older
- * format or about an upgrade begins with the format of release 0.2.0 instead,
- * and finalizes as far as it needs.
+ * That is the newest one, as in a real new cluster.  A test about replaying old
+ * records or about an upgrade begins with the oldest format instead, and raises
+ * it as far as it needs.  No test lets a leader serve below FORMAT_0_9.
  */
 #pragma once
 

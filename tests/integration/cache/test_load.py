@@ -4,7 +4,6 @@ import json
 import os
 import pty
 import re
-import signal
 import subprocess
 import threading
 import time
@@ -293,7 +292,6 @@ def test_what_is_damaged_on_disk_is_found_and_loaded_again(served, loaded):
 
 def test_a_long_list_is_one_job(cluster, workdir):
     """Its 5 MB are more than the command keeps in memory."""
-    cluster.plant("old-format")
     top = os.path.join(workdir, "top")
     os.mkdir(top)
     names = [c * 250 for c in "ab"]
@@ -305,11 +303,6 @@ def test_a_long_list_is_one_job(cluster, workdir):
     index = os.path.join(workdir, "index")
     with open(index, "w") as f:
         f.writelines("/%s\n" % names[i % 2] for i in range(20000))
-    job = cluster.fs_json("load", "--index", index)
-    assert job["jobs"] > 1 and job["files_done"] == 20000
-    assert "split into %d jobs" % job["jobs"] in cluster.fs(
-        "load", "--submit", "--index", index).stderr
-    cluster.admin("upgrade finalize")
     assert cluster.fs("load", "--submit", "--index", index).stderr == ""
 
     def progress():
@@ -322,50 +315,6 @@ def write_unlike_paths(path, n):
     """Each has 4,000 bytes, and shares only one with the previous one."""
     with open(path, "w") as f:
         f.writelines("/%d%s\n" % (i % 2, "/abcdefghi" * 400) for i in range(n))
-
-
-def start_with_split_list(cluster, workdir, jobs):
-    """Returns a list for that many jobs.  Its paths are so long that each job
-    takes only 69 of them."""
-    top = os.path.join(workdir, "top")
-    os.mkdir(top)
-    path = ("/" + "d" * 249) * 15 + "/f"
-    os.makedirs(os.path.dirname(top + path))
-    with open(top + path, "w") as f:
-        f.write("1")
-    os.utime(f.name, (1000, 1000))  # what is new is not cached
-    cluster.plant("old-format")
-    cluster.start("--ufs", "file://" + top)
-    index = os.path.join(workdir, "index")
-    with open(index, "w") as f:
-        f.writelines(path + "\n" for _ in range(69 * jobs))
-    return index
-
-
-def test_more_jobs_than_the_masters_remember(cluster, workdir):
-    index = start_with_split_list(cluster, workdir, 260)
-    job = cluster.fs_json("load", "--index", index)
-    assert (job["state"], job["jobs"]) == ("done", 260)
-    assert job["files_done"] == job["files"] == 69 * 260
-    assert cluster.admin_json("upgrade")["format"] < 6
-
-
-@pytest.mark.long
-@pytest.mark.timeout(120)
-def test_more_jobs_than_may_run(cluster, workdir):
-    index = start_with_split_list(cluster, workdir, 1100)
-    worker = cluster.child("worker")
-    os.kill(worker, signal.SIGSTOP)  # so that no job ends
-    with subprocess.Popen(
-            [cluster.program, "fs", "load", "--state", cluster.state,
-             "--submit", "--index", index],
-            env=cluster.env(), stderr=subprocess.PIPE, text=True) as p:
-        warning = p.stderr.readline()
-        os.kill(worker, signal.SIGCONT)
-        assert "keep this command running" in warning
-        assert "split into 1100 jobs" in p.stderr.read()
-    assert p.returncode == 0
-    assert cluster.admin_json("upgrade")["format"] < 6
 
 
 @pytest.mark.long

@@ -168,12 +168,11 @@ def test_visited_directories_are_forgotten_unless_held(cluster):
 
 
 def test_a_refusal_names_its_fix(cluster, pages):
-    cluster.plant("old-format")
     start(cluster, pages)
     refused = cluster.fs("ls", "/s3/p", check=False)
     assert refused.returncode != 0
     assert "memory limit of 8 MiB" in refused.stderr
-    assert "admin upgrade finalize" in refused.stderr
+    assert "raise master.memory-limit" in refused.stderr
     assert "namespace_full" in cluster.admin("report", "--json",
                                              check=False).stdout
     assert os.stat(cluster.at("s3/p/0000007" + SUFFIX)).st_size == 1

@@ -13,8 +13,6 @@ import acached
 import fault_fs
 import health
 import hosts
-import quorum
-import released
 from s3proxy import S3Proxy
 from web_ui import Web
 
@@ -53,8 +51,6 @@ def a_lost_worker_is_removed(site):
     site.expect("healthy")
     acached.wait_for("only worker 1 is listed",
                      lambda: site.workers() == [(1, "node1", True)], 60)
-    upgrade = site.masters.run("admin", "upgrade", "--json")
-    assert json.loads(upgrade.stdout)["format"] < 6
 
 
 def no_master_leads(site):
@@ -185,7 +181,6 @@ def read(path):
 
 @pytest.mark.failover
 def test_all_places_agree_about_the_basic_faults(cluster, make_hosts):
-    cluster.plant("old-format")
     site = health.Site(cluster, make_hosts(3))
     for row in (nothing_is_wrong,
                 a_stopped_worker_stays_lost_when_the_leader_dies,
@@ -265,43 +260,6 @@ def test_all_places_agree_about_the_other_faults_and_their_end(
         cluster.destroy()
         disk.close()
         proxy.close()
-
-
-@pytest.mark.long
-@pytest.mark.timeout(1200)
-def test_release_0_2_0_takes_over_after_a_removal_and_gets_a_verdict(cluster):
-    cluster.plant("old-format")
-    release, why = released.program("080668f")
-    if not release:
-        pytest.skip(why)
-    masters = quorum.Masters(cluster, 1).start_all()
-
-    def report():
-        return json.loads(masters.run("admin", "report", "--json",
-                                      check=False).stdout)
-
-    def wait_for(verdict, *faults):
-        acached.wait_for(verdict, lambda: health.summary(
-            report()["health"]) == (verdict, set(faults)), 60)
-
-    workers = []
-    for n in (1, 2, 3):
-        workers.append(cluster.worker_node("w%d" % n))
-        acached.wait_for("it registers",
-                         lambda n=n: len(report()["workers"]) == n, 60)
-    health.stop(workers[2])
-    masters.run("admin", "removeWorker", "3")
-    health.stop(masters["first"])
-    new, cluster.program = cluster.program, release
-    masters["first"].restart()
-    cluster.program = new
-    acached.wait_for("both register", lambda: len(report()["workers"]) == 2, 60)
-    assert report()["version"] == "0.2.0"
-    wait_for("healthy")
-    health.stop(workers[1])
-    wait_for("degraded", "worker_lost")
-    masters.run("admin", "removeWorker", "--all-lost")
-    wait_for("healthy")
 
 
 @pytest.mark.long

@@ -7,7 +7,6 @@ import os
 import pytest
 
 import acached
-import released
 from quorum import Masters
 
 
@@ -36,7 +35,6 @@ def create(cluster, *argv):
 
 
 def test_tokens_are_created_listed_and_revoked(cluster):
-    cluster.plant("old-format")
     cluster.master_node()
     scoped = ("--role", "client", "--path", "/a/", "--path", "/b",
               "--read-only", "--name", "team a", "--ttl", "2h")
@@ -45,7 +43,6 @@ def test_tokens_are_created_listed_and_revoked(cluster):
                   ["--role=client", "--path="],
                   ["--role=client", "--ttl=3600"]):
         refused(cluster, "token create", *wrong, status=2)
-    assert cluster.admin_json("upgrade")["format"] < 6
 
     assert cluster.admin_json("tls require")["required"]
     p = cluster.admin("token create", *scoped)
@@ -88,8 +85,7 @@ def test_a_revoked_worker_leaves_and_its_data_can_be_recovered(cluster):
     assert cluster.fs("cat", "/file").stdout == "only on the worker"
 
 
-def test_a_user_enrolls_without_ending_the_rollback(cluster):
-    cluster.plant("old-format")
+def test_a_user_enrolls_with_an_access_key(cluster):
     cluster.master_node()
     user = cluster.add_user("ann")
     env = cluster.env(ACACHED_ACCESS_KEY=user["access_key"],
@@ -97,7 +93,6 @@ def test_a_user_enrolls_without_ending_the_rollback(cluster):
     del env["ACACHED_CLUSTER_KEY_FILE"]
     ask = ("fs", "leader", "--master", cluster.master)
     cluster.run(*ask, env=env)
-    assert cluster.admin_json("upgrade")["format"] < 6
     cluster.admin("user set", "ann", "--rights", "none")
     p = cluster.run(*ask, env=env, check=False)
     assert "may neither read nor write" in p.stderr
@@ -139,40 +134,3 @@ def test_tokens_survive_a_failover_and_a_restore(cluster):
     join_again(newer, *mount)
     with pytest.raises(PermissionError):
         os.listdir(newer.mountpoint)
-
-
-@pytest.mark.long
-@pytest.mark.failover
-@pytest.mark.timeout(900)
-@pytest.mark.parametrize("release", ["a02107b", "080668f"])
-def test_old_processes_are_named_until_tls_is_required(cluster, release):
-    cluster.plant("old-format")
-    old, why = released.program(release)
-    if not old:
-        pytest.skip(why)
-
-    def doctor():
-        checks = cluster.admin_json("doctor", check=False)
-        return next(c for c in checks if c["check"] == "tls")
-
-    cluster.master_node()
-    cluster.worker_node("new")
-    assert doctor()["level"] == "ok"
-    new, cluster.program = cluster.program, old
-    cluster.worker_node("old")
-    mounted = cluster.fuse_node("mounted")
-    os.listdir(mounted.mountpoint)
-    cluster.program = new
-    found = doctor()
-    assert found["level"] == "warning"
-    assert "worker 2 on" in found["found"]
-    assert "a mountpoint on 127.0.0.1" in found["found"]
-    assert "worker 1" not in found["found"]
-    assert "--force" in refused(cluster, "tls require")
-    assert cluster.admin_json("upgrade")["format"] < 6
-
-    cluster.admin("tls require", "--force")
-    cluster.wait_workers(1)
-    assert doctor()["found"] == "TLS is required"
-    cluster.admin("tls allow-old")
-    cluster.wait_workers(2)

@@ -45,17 +45,6 @@ static void give_ticket_keys(void)
 	f.master.master->identity.credential = credential;
 }
 
-int access_setup_unmounted(void **state)
-{
-	setup(state);
-	zone = msgpack_zone_new(4096);
-	n_actors = 0;
-	assert_ok(credential_from_key(&credential, key, NULL, NULL, NULL));
-	give_ticket_keys();
-	admin = actor_new(principal_admin);
-	return 0;
-}
-
 int access_setup(void **state)
 {
 	const struct mount_option options[] = {
@@ -64,7 +53,12 @@ int access_setup(void **state)
 		{ .key = str("acached.sync.interval"), .value = str("1h") },
 	};
 
-	access_setup_unmounted(state);
+	setup(state);
+	zone = msgpack_zone_new(4096);
+	n_actors = 0;
+	assert_ok(credential_from_key(&credential, key, NULL, NULL, NULL));
+	give_ticket_keys();
+	admin = actor_new(principal_admin);
 	assert_ok(CALL(admin, mount, ORIGIN_NEXT, .path = str("/m"),
 		       .uri = str(URI), .uid = 7, .gid = 8, .umask = 022,
 		       .options = { options, ARRAY_SIZE(options) }));

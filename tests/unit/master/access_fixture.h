@@ -41,8 +41,6 @@ extern struct actor *admin;
 extern struct answer last; /* of CALL() */
 
 int access_setup(void **state);
-/* Without the mount, so the namespace has the format of release 0.2.0. */
-int access_setup_unmounted(void **state);
 int access_teardown(void **state);
 #define TEST_ACCESS(fn) \
 	cmocka_unit_test_setup_teardown(fn, access_setup, access_teardown)

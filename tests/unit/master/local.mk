@@ -111,6 +111,7 @@ check_PROGRAMS += %D%/test_speculation
 %C%_test_speculation_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_forgetter
 %C%_test_forgetter_SOURCES = %D%/test_forgetter.c $(MASTER_FIXTURE)
+%C%_test_forgetter_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=namespace_began_upgraded
 %C%_test_forgetter_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_array_reads
 %C%_test_array_reads_SOURCES = %D%/test_array_reads.c $(MASTER_FIXTURE)

@@ -3,12 +3,9 @@
 
 #include "access_fixture.h"
 
-#include "wire/format.h"
-
 #include <string.h>
 
 #include "core/acl.h"
-#include "core/namespace/format.h"
 
 enum { ALICE = 1001, BOB = 1002 };
 
@@ -240,25 +237,6 @@ static void a_walk_has_its_owners_permissions(void **state ATTR_UNUSED)
 			 -EACCES);
 }
 
-static void an_account_does_not_finalize_an_upgrade(void **state)
-{
-	struct actor *alice = local(ALICE);
-	uint64_t job;
-
-	make("/home", S_IFDIR | 0777, 0);
-	assert_ok(create_as(alice, "/home/d", S_IFDIR | 0755));
-	f.sequence--; /* the same request again */
-	assert_ok(create_as(alice, "/home/d", S_IFDIR | 0755));
-	assert_ok(CALL(alice, submit_job, ORIGIN_NEXT, str("loadMetadata"),
-		       bytes("/home")));
-	job = last.reply.submit_job.id;
-	assert_ok(CALL(alice, jobs, job));
-	assert_int_equal(CALL(local(BOB), jobs, job), -ENOENT);
-	a_queued_rename_cannot_redirect_a_change(state);
-	assert_false(namespace_has_format(master_namespace(f.master.master),
-					  FORMAT_0_3));
-}
-
 /* user::rwx group::r-x other::r-x */
 static const char executable_acl[] = "\2\0\0\0"
 				     "\1\0\7\0\377\377\377\377"
@@ -384,8 +362,6 @@ TEST_MAIN(TEST_ACCESS(recovery_needs_to_write_each_directory),
 	  TEST_ACCESS(names_need_write_and_obey_the_sticky_bit),
 	  TEST_ACCESS(a_queued_rename_cannot_redirect_a_change),
 	  TEST_ACCESS(a_walk_has_its_owners_permissions),
-	  TEST_OLD_WITH(an_account_does_not_finalize_an_upgrade,
-			access_setup_unmounted, access_teardown),
 	  TEST_ACCESS(no_program_runs_with_a_foreign_group),
 	  TEST_ACCESS(a_token_makes_no_set_id_program),
 	  TEST_ACCESS(a_removed_file_keeps_its_mode),

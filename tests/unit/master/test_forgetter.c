@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/namespace/format.h"
 #include "master/metadata/tree_walk.h"
 #include "master/state/state.h"
 #include "runtime/memory/job_memory.h"
@@ -640,36 +641,15 @@ static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
 	assert_int_equal(known_files(1), 0);
 }
 
-static void forgetting_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
+/* The cluster had entries before it got FORMAT_0_3. */
+static bool is_old_cluster;
+
+__typeof__(namespace_began_upgraded) __real_namespace_began_upgraded,
+	__wrap_namespace_began_upgraded;
+
+bool __wrap_namespace_began_upgraded(const struct namespace *ns)
 {
-	put_tree(DIRS, FILES);
-	start_limited();
-	assert_int_equal(walk(0, DIRS), -ENOSPC);
-	assert_non_null(strstr(f.text, "admin upgrade finalize"));
-	sim_run(f.loop, 20000);
-	assert_int_equal(known_files(0), FILES);
-
-	assert_int_equal(CALL(upgrade, .finalize = true), 0);
-	sim_run(f.loop, 1000);
-	assert_int_equal(walk(0, DIRS), 0);
-}
-
-static void the_default_limit_waits_for_the_upgrade(void **state ATTR_UNUSED)
-{
-	put_tree(DIRS, FILES);
-	f.master.memory_ceiling = 4 * LIMIT;
-	start_limited();
-	for (int dir = 0; dir < DIRS; dir++)
-		assert_int_equal(list(dir_path(dir)), 0);
-	assert_true(memory_limit_used(&term()->loader.memory) > LIMIT);
-	sim_run(f.loop, 2 * MEMORY_PATIENCE_MS);
-	assert_int_equal(create_dir("/before"), 0);
-
-	restart(LIMIT); /* so that forgetting does not begin at once */
-	assert_int_equal(CALL(upgrade, .finalize = true), 0);
-	assert_int_equal(create_dir("/after"), 0);
-	sim_run(f.loop, MEMORY_PATIENCE_MS);
-	assert_true(memory_limit_used(&term()->loader.memory) < LIMIT);
+	return !is_old_cluster && __real_namespace_began_upgraded(ns);
 }
 
 static void keep_all_of_the_mount(void)
@@ -693,19 +673,25 @@ static void assert_nothing_is_refused(int dir, const char *name)
 	assert_int_equal(known_files(dir), FILES + 1);
 }
 
-static void finalizing_does_not_lower_the_limit(void **state ATTR_UNUSED)
+static void an_old_cluster_keeps_its_higher_limit(void **state ATTR_UNUSED)
 {
+	is_old_cluster = true;
 	put_tree(DIRS, FILES);
 	f.master.memory_ceiling = 4 * LIMIT;
 	start_limited();
+	keep_all_of_the_mount();
 	for (int dir = 0; dir < DIRS; dir++)
 		assert_int_equal(list(dir_path(dir)), 0);
 	assert_true(memory_limit_used(&term()->loader.memory) > LIMIT);
-	keep_all_of_the_mount();
-	assert_int_equal(CALL(upgrade, .finalize = true), 0);
-	assert_nothing_is_refused(0, "/finalized");
+	assert_nothing_is_refused(0, "/listed");
 	restart(LIMIT);
 	assert_nothing_is_refused(1, "/restarted");
+
+	/* The lower limit is still the target of forgetting. */
+	restart(LIMIT);
+	sim_run(f.loop, 2 * MEMORY_PATIENCE_MS);
+	assert_true(memory_limit_used(&term()->loader.memory) < LIMIT);
+	is_old_cluster = false;
 }
 
 static void a_new_cluster_has_the_lower_limit(void **state ATTR_UNUSED)
@@ -795,9 +781,7 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(an_absent_worker_is_given_up_after_an_hour),
 	  TEST_WITH(the_report_of_an_absent_worker_counts),
 	  TEST_WITH(nothing_goes_below_a_running_job),
-	  TEST_OLD(forgetting_does_not_finalize_an_upgrade),
-	  TEST_OLD(the_default_limit_waits_for_the_upgrade),
-	  TEST_OLD(finalizing_does_not_lower_the_limit),
+	  TEST_WITH(an_old_cluster_keeps_its_higher_limit),
 	  TEST_WITH(a_new_cluster_has_the_lower_limit),
 	  TEST_WITH(a_jobs_budget_bounds_forgettable_names),
 	  TEST_WITH(needed_names_exceed_a_jobs_budget),

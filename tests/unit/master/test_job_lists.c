@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/namespace/format.h"
 #include "master/jobs/job_paths.h"
 #include "master/state/state.h"
 
@@ -64,14 +63,6 @@ static int add_part(uint32_t part, unsigned n_paths)
 		assert_true(path_list_put(&c, packed, bytes(path)));
 	}
 	return add_bytes(part, (schema_bytes){ packed, c.at });
-}
-
-static void finalize(void)
-{
-	begin(&f.pending);
-	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
-		 &(struct upgrade_request){ .finalize = true }, on_any);
-	assert_int_equal(await(), 0);
 }
 
 static void start_list(void)
@@ -225,17 +216,6 @@ static void a_removed_file_of_a_list_fails(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, FILES - 1);
 }
 
-static void a_list_never_finalizes_an_upgrade(void **state ATTR_UNUSED)
-{
-	worker_register(0);
-	assert_int_equal(submit_list(1, 1), -EOPNOTSUPP);
-	job = 1;
-	assert_int_equal(add_part(0, 1), -ENOENT);
-	assert_false(namespace_has_format(tree(), FORMAT_0_3));
-	finalize();
-	assert_int_equal(submit_list(1, 1), 0);
-}
-
 static struct memory_limit *memory(void)
 {
 	return &f.master.master->term->loader.memory;
@@ -340,7 +320,6 @@ TEST_MAIN(cmocka_unit_test(paths_survive_their_encoding),
 	  TEST_WITH(a_busy_job_does_not_give_up_its_list),
 	  TEST_WITH(a_changed_file_of_a_list_is_loaded),
 	  TEST_WITH(a_removed_file_of_a_list_fails),
-	  TEST_OLD(a_list_never_finalizes_an_upgrade),
 	  TEST_WITH(a_retry_at_the_limit_finds_its_job),
 	  TEST_WITH(lists_stay_within_the_memory_limit),
 	  TEST_WITH(lists_are_refused_before_they_are_sent),

@@ -12,7 +12,6 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "master/workers/workers.h"
 #include "runtime/report/metrics.h"
-#include "wire/format.h"
 
 #define SHARD   10000
 #define GONE_MS (WORKERS_DEAD_MS + 1000)
@@ -21,12 +20,6 @@
 
 static uint64_t counts[RECOVERED_KINDS];
 static char last_listed[64]; /* the path of the reply's last change */
-
-static void on_reply(struct rpc_pending *p, int code,
-		     const void *reply ATTR_UNUSED)
-{
-	end(p, code);
-}
 
 static void on_recover(struct rpc_pending *p, int code, const void *reply)
 {
@@ -83,7 +76,7 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
-/* Shows a kept entry as ".NAME~", in any format. */
+/* Shows a kept entry as ".NAME~". */
 static const char *names(const char *dir)
 {
 	static char all[1024];
@@ -98,11 +91,9 @@ static const char *names(const char *dir)
 
 		if (!suffix)
 			continue;
-		assert_int_equal(suffix == found[i], !old_format);
+		assert_ptr_equal(suffix, found[i]);
 		snprintf(path, sizeof(path), "%s/%.100s", dir, found[i]);
 		memcpy(suffix, "~", 2);
-		if (suffix != found[i])
-			continue;
 		assert_int_equal(list(path), 0);
 		for (size_t k = 0; k < f.n; k++)
 			snprintf(found[k ? n++ : i], sizeof(*found), ".%.*s~",
@@ -139,18 +130,8 @@ static void make_dir(const char *path)
 	create(path, S_IFDIR | 0755, false);
 }
 
-/* Raises an old format to the first one that has a feature. */
-static void finalize(uint32_t format)
-{
-	begin();
-	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
-		 &(struct upgrade_request){ .format = format }, on_reply);
-	assert_int_equal(await(), 0);
-}
-
 static void first_checkpoint(void)
 {
-	finalize(FORMAT_0_4);
 	make_dir("s1");
 	write_file("s1/a", 1, SHARD, FIRST);
 	write_file("s1/b", 2, SHARD, SECOND);
@@ -330,7 +311,6 @@ static void a_marker_goes_aside_with_its_data(void **state)
 	for (unsigned leaders = 1; leaders <= 2; leaders++) {
 		setup_flat(state);
 		first_checkpoint();
-		finalize(FORMAT_0_5);
 		make_dir("s2");
 		write_file("s2/b", 5, SHARD, SECOND);
 		write_file("done", 6, 1, SECOND);
@@ -349,7 +329,6 @@ static void a_file_that_was_moved_in_later_stays(void **state ATTR_UNUSED)
 {
 	write_file("best", 7, 7, SECOND);
 	first_checkpoint();
-	finalize(FORMAT_0_5);
 	make_dir("s2");
 	write_file("s2/b", 5, SHARD, SECOND);
 	write_and_lose("s2/a");
@@ -366,7 +345,6 @@ static void a_file_that_was_moved_in_later_stays(void **state ATTR_UNUSED)
 static void a_directory_that_a_move_has_filled_stays(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
-	finalize(FORMAT_0_5);
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = 5000,
 							  .max_ms = 5000 });
 	write_file("other", 5, SHARD, SECOND);
@@ -383,7 +361,6 @@ static void a_directory_that_a_move_has_filled_stays(void **state ATTR_UNUSED)
 static void a_held_move_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
-	finalize(FORMAT_0_5);
 	make_dir("s2");
 	write_and_lose("s2/a");
 	run(GONE_MS + FENCED_MS);
@@ -398,7 +375,6 @@ static void an_incomplete_directory_that_moves_back_goes_aside(
 	void **state ATTR_UNUSED)
 {
 	first_checkpoint();
-	finalize(FORMAT_0_5);
 	make_dir("s2");
 	write_file("s2/b", 5, SHARD, SECOND);
 	write_and_lose("s2/a");
@@ -416,7 +392,6 @@ static void an_incomplete_directory_that_moves_back_goes_aside(
 static void a_late_link_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
-	finalize(FORMAT_0_5);
 	make_dir("s2");
 	write_file("s2/b", 5, 1 << 20, SECOND);
 	write_file("s2/a", 4, 1 << 20, FIRST);
@@ -458,7 +433,6 @@ static void all_names_of_a_lost_file_are_dropped(void **state ATTR_UNUSED)
 static void a_link_does_not_store_a_held_file(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
-	finalize(FORMAT_0_5);
 	write_and_lose("shard");
 	run(8000); /* The next step is still open when the loss is known. */
 	write_file("latest", 6, 1 << 20, SECOND);
@@ -481,7 +455,6 @@ static void a_late_link_does_not_store_a_held_file(void **state)
 		make_dir("d");
 		write_file("next", 6, size, SECOND);
 		first_checkpoint();
-		finalize(FORMAT_0_5);
 		write_and_lose("shard");
 		if (i < 4)
 			write_file("latest", 6, size, SECOND);
@@ -568,7 +541,6 @@ static void a_new_leader_recovers_alike(void **state)
 		print_message("# after %u ms\n", ms);
 		setup_flat(state);
 		first_checkpoint();
-		finalize(FORMAT_0_5);
 		second_checkpoint();
 		run(GONE_MS + FENCED_MS);
 		master_again();
@@ -676,7 +648,6 @@ static void drop_part(unsigned more)
 	char path[32];
 
 	set_option("auto");
-	finalize(FORMAT_0_5);
 	make_dir("out");
 	make_dir("out/task");
 	make_dir("out/many");
@@ -848,7 +819,6 @@ static char *recover_random_saves(unsigned seed, bool changes_leader)
 	char *all = mem_alloc(4096);
 
 	first_checkpoint();
-	finalize(FORMAT_0_5);
 	make_dir("n");
 	for (unsigned n = (unsigned)rand_r(&seed) % 6; n; n--)
 		random_save(&seed, SECOND);
@@ -891,28 +861,6 @@ static void any_leader_recovers_alike(void **state)
 	}
 }
 
-/* These formats keep entries beside their names, and not in a directory. */
-static void old_formats_recover_alike(void **state)
-{
-	static const CMUnitTestFunction tests[] = {
-		a_rotation_is_undone,
-		a_marker_that_moves_back_is_set_aside,
-		incomplete_directories_are_set_aside,
-		an_incomplete_directory_that_moves_back_goes_aside,
-		a_refused_file_is_kept,
-	};
-
-	for (size_t i = 0; i < 2 * ARRAY_SIZE(tests); i++) {
-		print_message("# variant %zu\n", i);
-		(i % 2 ? setup_directories : setup_flat)(state);
-		tests[i / 2](state);
-		teardown_workers(state);
-	}
-	a_rewritten_file_is_set_aside_once(state);
-	any_held_changes_are_undone(state);
-	any_leader_recovers_alike(state);
-}
-
 TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(changes_held_above_the_path_are_included),
 	  FLAT(the_lost_file_may_have_been_removed),
@@ -941,5 +889,4 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  cmocka_unit_test(writing_the_name_ends_the_report),
 	  FLAT(many_losses_are_summarized_and_acknowledged),
 	  cmocka_unit_test(any_held_changes_are_undone),
-	  cmocka_unit_test(any_leader_recovers_alike),
-	  TEST_OLD_WITH(old_formats_recover_alike, NULL, NULL))
+	  cmocka_unit_test(any_leader_recovers_alike))

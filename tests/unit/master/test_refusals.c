@@ -9,7 +9,6 @@
 
 #include "core/namespace/persist/refusals.h"
 #include "master/state/state.h"
-#include "wire/format.h"
 
 enum { SIZE = 10, LATER_MS = 20000 };
 
@@ -18,33 +17,23 @@ static struct namespace *tree(void)
 	return journal_namespace(f.master.master->journal);
 }
 
-static void on_finalized(struct rpc_pending *p, int code,
-			 const void *reply ATTR_UNUSED)
-{
-	end(p, code);
-}
-
-static void finalize(void)
-{
-	const struct upgrade_request req = { .format = FORMAT_NEWEST };
-
-	begin();
-	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending, &req,
-		 on_finalized);
-	assert_int_equal(await(), 0);
-}
-
 /* Requests are slow, so that later changes queue up behind a refused one. */
-static void set_faults(void)
+static void set_faults_with(int code)
 {
 	const struct fake_ufs_faults faults = {
 		.min_ms = 100,
 		.max_ms = 100,
+		.code = code,
 		.archived = "cold",
 		.locked = "locked",
 	};
 
 	fake_ufs_set(f.bucket, &faults);
+}
+
+static void set_faults(void)
+{
+	set_faults_with(ERR_REFUSED);
 }
 
 static void store_run(void)
@@ -350,12 +339,13 @@ static void no_queued_change_destroys_a_leftover(void **state)
 		setup_flat(state);
 		store_run();
 		assert_settles();
+		set_faults_with(-EIO);
 		move("run", "old");
 		seed = i;
 		for (unsigned n = 0; n < 20; n++)
 			change_at_random(&seed, SIZE + 1 + n);
 		written = visible_lengths();
-		finalize(); /* Until now, the first move was retried. */
+		set_faults(); /* Until now, the first move was retried. */
 		run(LATER_MS);
 		assert_settles();
 		assert_stored("run/cold", 2, SIZE);
@@ -380,4 +370,4 @@ TEST_MAIN(FLAT(a_refused_upload_is_kept_and_reported),
 	  FLAT(a_link_to_a_refused_name_is_undone),
 	  FLAT(later_changes_stay_behind_a_refused_upload),
 	  FLAT(only_locked_files_survive_a_removal),
-	  TEST_OLD_WITH(no_queued_change_destroys_a_leftover, NULL, NULL))
+	  cmocka_unit_test(no_queued_change_destroys_a_leftover))
