@@ -1,4 +1,12 @@
-/* Plans a recovery (recovery_plan.h). */
+/*
+ * Plans a recovery (recovery_plan.h).
+ *
+ * An *incomplete* directory is set aside as a whole, since a job could take it
+ * for a checkpoint.  That is one that was new in the lost file's step, or one
+ * that has a number in its name and only new files that are lost or held.  It
+ * must have no newer work.  Of nested ones the outermost goes aside, unless
+ * that has a log.
+ */
 
 #include "master/persist/recovery_plan.h"
 
