@@ -93,6 +93,7 @@ dist_storagedoc_DATA += %D%/storage/gcs.md
 dist_storagedoc_DATA += %D%/storage/hub.md
 dist_storagedoc_DATA += %D%/storage/hdfs.md
 dist_storagedoc_DATA += %D%/storage/http.md
+dist_storagedoc_DATA += %D%/storage/option-names.md
 dist_storagedoc_DATA += %D%/storage/s3-compatible.md
 dist_storagedoc_DATA += %D%/storage/s3.md
 
