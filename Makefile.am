@@ -75,16 +75,20 @@ bench-readme: $(bench_needs)
 
 # The tables of doc/development/protocol.md and doc/development/journal-format.md, from src/wire; the
 # keys of acached.conf(5) and of its example, from src/runtime/config/config_keys.h;
-# doc/reference/metrics.md, from src/runtime/report/metrics.h; the manual pages of the commands,
+# acached-metrics(7), from src/runtime/report/metrics.h; acached-errors(7), from
+# src/fuse/session/errors.h; the manual pages of the commands,
 # from src/cli/commands_*.c.
 doc: tests/unit/wire/test_doc$(EXEEXT) \
 		tests/unit/runtime/test_config_text$(EXEEXT) \
-		tests/unit/runtime/test_metrics_text$(EXEEXT) acached$(EXEEXT)
+		tests/unit/runtime/test_metrics_text$(EXEEXT) \
+		tests/unit/fuse/test_errors$(EXEEXT) acached$(EXEEXT)
 	top_srcdir=$(top_srcdir) tests/unit/wire/test_doc$(EXEEXT) --write
 	UPDATE=1 top_srcdir=$(top_srcdir) \
 		tests/unit/runtime/test_config_text$(EXEEXT) >/dev/null
 	UPDATE=1 top_srcdir=$(top_srcdir) \
 		tests/unit/runtime/test_metrics_text$(EXEEXT) >/dev/null
+	UPDATE=1 top_srcdir=$(top_srcdir) \
+		tests/unit/fuse/test_errors$(EXEEXT) >/dev/null
 	./acached __man fs >$(top_srcdir)/doc/man/acached-fs.1
 	./acached __man admin >$(top_srcdir)/doc/man/acached-admin.1
 	./acached __man run >$(top_srcdir)/doc/man/acached-run.1

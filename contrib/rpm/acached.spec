@@ -119,6 +119,7 @@ fi
 %{_datadir}/bash-completion/completions/acached
 %{_mandir}/man1/acached*.1*
 %{_mandir}/man5/acached.conf.5*
+%{_mandir}/man7/acached-*.7*
 %{_sysusersdir}/acached-sysusers.conf
 %{_tmpfilesdir}/acached-tmpfiles.conf
 %{_unitdir}/acached-*.service

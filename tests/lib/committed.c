@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 const char *committed_path(const char *name)
 {
@@ -46,4 +47,35 @@ void committed_compare(const char *name, const char *wanted)
 	is = committed_read(name);
 	assert_string_equal(is, wanted);
 	free(is);
+}
+
+void committed_compare_part(const char *name, const char *wanted)
+{
+	char *page = committed_read(name), *all;
+	const char *begin = strstr(page, ".\\\" generated from ");
+	const char *end = strstr(page, ".\\\" end of generated text\n");
+	int head;
+
+	assert_non_null(begin);
+	assert_non_null(end);
+	head = (int)(begin - page + strcspn(begin, "\n") + 1);
+	assert_true(asprintf(&all, "%.*s%s%s", head, page, wanted, end) > 0);
+	committed_compare(name, all);
+	free(all);
+	free(page);
+}
+
+void committed_print_roff(FILE *out, const char *text)
+{
+	/* A dot or a quote that begins a line would be a request. */
+	fputs("\\&", out);
+	for (; *text; text++) {
+		if (*text == '-')
+			fputs("\\-", out);
+		else if (*text == '\\')
+			fputs("\\e", out);
+		else
+			fputc(*text, out);
+	}
+	fputc('\n', out);
 }

@@ -106,12 +106,11 @@ class Web:
 
 
 def documented(section):
-    """The fields in the tables below a heading of doc/reference/web-ui.md."""
-    with open(os.path.join(acached.TOP, "doc", "reference/web-ui.md")) as f:
-        text = f.read().split("\n### %s\n" % section)[1].split("\n#")[0]
-    cells = [line.split("|")[-2 if section == "changes" else 1]
-             for line in text.splitlines() if line.startswith("|")]
-    names = set(re.findall(r"`([^`]+)`", " ".join(cells)))
+    """The fields in a subsection of acached-json(7)."""
+    with open(os.path.join(acached.TOP, "doc/man/acached-json.7")) as f:
+        text = f.read().split("\n.SS %s\n" % section)[1].split("\n.S")[0]
+    names = {name for tag in re.findall(r"^\.TP\n\.B (.*)", text, re.M)
+             for name in tag.split(", ")}
     if section == "cluster":
         names |= documented("jobs")
     if section == "files":

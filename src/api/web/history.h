@@ -11,5 +11,5 @@
 
 struct web_history *web_history_new(struct api *api);
 
-/* Builds the "history" of the cluster document in doc/reference/web-ui.md. */
+/* Builds the "history" of the cluster document in acached-json(7). */
 json_t *web_history_json(const struct web_history *h);

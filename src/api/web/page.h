@@ -2,7 +2,7 @@
  * Renders the HTML pages of the web UI.
  *
  * Each page is rendered only from a JSON document of the REST API
- * (doc/reference/web-ui.md), so scripts can get every number that a page shows.
+ * (see acached-json(7)), so scripts can get every number that a page shows.
  * Pages use no JavaScript and no styles other than the shared stylesheet.
  */
 #pragma once

@@ -13,7 +13,7 @@
 struct cluster_snapshot *web_snapshot_new(struct api *api);
 
 /*
- * `result` is the "cluster" document of doc/reference/web-ui.md, without jobs
+ * `result` is the "cluster" document of acached-json(7), without jobs
  * and not yet redacted.  It is shared, so no part of it may be modified.  It is
  * NULL if no master responds; r->base.err then holds the message.  `done` may
  * run before web_snapshot_get() returns.

@@ -1,6 +1,6 @@
 /*
  * Computes the cluster-wide totals, rates and storage costs that the web UI
- * shows.  doc/reference/web-ui.md describes the resulting JSON.
+ * shows.  acached-json(7) describes the resulting JSON.
  */
 #pragma once
 

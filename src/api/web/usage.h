@@ -35,5 +35,5 @@ struct directory_usage {
  * list it. */
 bool usage_get(const struct web_request *r, uint64_t dir,
 	       struct directory_usage *out);
-/* Builds the "usage" of an entry in doc/reference/web-ui.md. */
+/* Builds the "usage" of an entry in acached-json(7). */
 json_t *usage_json(const struct directory_usage *u);

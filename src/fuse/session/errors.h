@@ -1,7 +1,7 @@
 /*
  * The errno that a program sees, by cause.
  *
- * One table: doc/reference/errors.md shows it, a test compares the two and
+ * One table: acached-errors(7) shows it, a test compares the two and
  * walks it.  A code that has no row is EIO.  The handlers log each EIO with its
  * code.
  *

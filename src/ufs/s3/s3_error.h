@@ -9,7 +9,7 @@
  * A code that is known counts more than the status it came with.
  *
  * -ETIMEDOUT is kept for the wait for a role that is missing
- * (doc/reference/errors.md).
+ * (see acached-errors(7)).
  */
 #pragma once
 

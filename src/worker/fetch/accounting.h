@@ -1,6 +1,6 @@
 /*
  * Decides how opens, reads and fetches count in the statistics of their mount.
- * doc/reference/health.md defines the numbers.
+ * acached-json(7) defines the numbers.
  *
  * Read-ahead hides a miss from the later reads of a file.  So reads count as
  * misses until they have taken as many bytes as were fetched since the open.

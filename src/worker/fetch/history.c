@@ -240,7 +240,7 @@ void history_note_store_change(struct fetcher *fetcher, uint64_t file,
 
 /* These are the values of "why" and "last_open" in `fs explain --json`.
  * Scripts match them, so do not reword them.  doc/reference/troubleshooting.md
- * explains them. */
+ * explains those that need action. */
 static const char *const outcome_texts[] = {
 	[OUTCOME_NEW] = "never cached since the worker started",
 	[OUTCOME_CACHED] = "not complete",

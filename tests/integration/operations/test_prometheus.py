@@ -57,7 +57,8 @@ def test_each_alert_has_a_description_and_a_runbook():
                 for title in re.findall(r"^###? (.*)", read(os.path.join(
                     acached.TOP, "doc", page)), re.M)}
 
-    reported = read(os.path.join(acached.TOP, "doc/reference/health.md"))
+    reported = read(os.path.join(acached.TOP,
+                                 "doc/reference/troubleshooting.md"))
     assert set(re.findall(r"`(Acached\w+)`", reported)) == set(alerts())
     for name, rule in alerts().items():
         output = rule["annotations"]

@@ -1,10 +1,12 @@
 #include "lib/test.h"
 
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "fuse/session/errors.h"
+#include "lib/committed.h"
 
 static const struct row {
 	int code, number;
@@ -50,28 +52,40 @@ static void what_nobody_thought_of_is_eio(void **state ATTR_UNUSED)
 	assert_int_equal(fuse_errno(7), EIO);
 }
 
-/* doc/reference/errors.md has each row, with its errno and cause. */
+/* Whether an earlier row has the errno of row `i`, and its cause if `cause`. */
+static bool is_repeated(size_t i, bool cause)
+{
+	size_t k;
+
+	for (k = 0; k < i; k++)
+		if (rows[k].number == rows[i].number &&
+		    (!cause || strcmp(rows[k].cause, rows[i].cause) == 0))
+			return true;
+	return false;
+}
+
+/* acached-errors(7) has each errno with its causes; `make doc` writes it. */
 static void the_document_says_the_same(void **state ATTR_UNUSED)
 {
-	const char *top = getenv("top_srcdir");
-	char path[4096], want[300], *text;
-	size_t i, len;
-	FILE *f;
+	size_t i, k, size;
+	char *text;
+	FILE *f = open_memstream(&text, &size);
 
-	snprintf(path, sizeof(path), "%s/doc/reference/errors.md",
-		 top ? top : ".");
-	f = fopen(path, "r");
-	assert_non_null(f);
-	text = calloc(1, 64 << 10);
-	len = fread(text, 1, (64 << 10) - 1, f);
-	assert_true(len > 0);
-	fclose(f);
 	for (i = 0; i < ARRAY_SIZE(rows); i++) {
-		snprintf(want, sizeof(want), "| %s | %s |", rows[i].cause,
-			 rows[i].name);
-		if (!strstr(text, want))
-			fail_msg("doc/reference/errors.md lacks: %s", want);
+		if (is_repeated(i, false))
+			continue;
+		fprintf(f, ".TP\n.B %s\n", rows[i].name);
+		committed_print_roff(f, rows[i].cause);
+		for (k = i + 1; k < ARRAY_SIZE(rows); k++) {
+			if (rows[k].number != rows[i].number ||
+			    is_repeated(k, true))
+				continue;
+			fputs(".br\n", f);
+			committed_print_roff(f, rows[k].cause);
+		}
 	}
+	fclose(f);
+	committed_compare_part("doc/man/acached-errors.7", text);
 	free(text);
 }
 

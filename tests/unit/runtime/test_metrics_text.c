@@ -10,40 +10,12 @@
 #include "runtime/report/metrics.h"
 
 /*
- * doc/reference/metrics.md says what the table says, and no document names a
- * metric that is not in it.  After a change of the table, `make doc` writes it
- * anew.
+ * acached-metrics(7) says what the table says, and no document names a metric
+ * that is not in it.  After a change of the table, `make doc` writes it anew.
  */
-
-static const char head[] =
-	"# Metrics\n"
-	"\n"
-	"Every acached process keeps the metrics below. Read them with\n"
-	"`acached admin metrics`, or scrape `/metrics` at the address set by\n"
-	"`master.http`, `worker.http`, `fuse.http`, `api.http` or `csi.http`.\n"
-	"\n"
-	"Every role exports all metrics; those that belong to another role "
-	"stay at 0.\n"
-	"Only the leader has the [metrics of "
-	"mounts](health.md#reads-of-each-mount).\n"
-	"Counters restart from 0 with the process. Histograms are in seconds.\n"
-	"In metric names and labels, `ufs` means a storage, and `face` means "
-	"a gateway\n"
-	"or the web UI.\n"
-	"\n"
-	"`make doc` generates this page from `src/runtime/report/metrics.h`.\n"
-	"\n"
-	"| name | type | labels | description |\n"
-	"|---|---|---|---|\n";
 
 /* Not in the table, because only the CSI driver's HTTP listener adds it. */
 #define VOLUME_UP "acached_csi_volume_up"
-
-static const char tail[] =
-	"\n"
-	"The CSI driver's `/metrics` also has the gauge `" VOLUME_UP "`, and\n"
-	"the [metrics of its "
-	"volumes](health.md#metrics-of-volumes).\n";
 
 enum kind {
 	COUNTER,
@@ -78,14 +50,14 @@ static const char *label_of(const struct row *r, unsigned n)
 	return at;
 }
 
-/* `name="value"` of all rows of one metric: `name`: value, value. */
+/* `name="value"` of all rows of one metric: name: value, value. */
 static void print_label(FILE *out, const struct row *first, unsigned n)
 {
 	const struct row *r, *before;
 	const char *label, *value;
 
 	label = label_of(first, n);
-	fprintf(out, "%s`%.*s`: ", n ? "; " : "", (int)strcspn(label, "="),
+	fprintf(out, ".br\nLabel \\fB%.*s\\fR: ", (int)strcspn(label, "="),
 		label);
 	for (r = first;
 	     r < rows + ARRAY_SIZE(rows) && strcmp(r->name, first->name) == 0;
@@ -100,6 +72,7 @@ static void print_label(FILE *out, const struct row *first, unsigned n)
 			fprintf(out, "%s%.*s", r == first ? "" : ", ",
 				(int)strcspn(value, "\""), value);
 	}
+	fputc('\n', out);
 }
 
 static void print_labels(FILE *out, const struct row *r)
@@ -117,18 +90,37 @@ static void the_document_is_the_table(void **state ATTR_UNUSED)
 	size_t size;
 	FILE *f = open_memstream(&text, &size);
 
-	fputs(head, f);
 	for (r = rows; r < rows + ARRAY_SIZE(rows); r++) {
 		if (r > rows && strcmp(r->name, r[-1].name) == 0)
 			continue;
-		fprintf(f, "| `%s` | %s | ", r->name, kinds[r->kind]);
+		fprintf(f, ".TP\n.BR %s \" (%s)\"\n", r->name, kinds[r->kind]);
+		committed_print_roff(f, r->help);
 		print_labels(f, r);
-		fprintf(f, " | %s |\n", r->help);
 	}
-	fputs(tail, f);
 	fclose(f);
-	committed_compare("doc/reference/metrics.md", text);
+	committed_compare_part("doc/man/acached-metrics.7", text);
 	free(text);
+}
+
+static void each_fault_is_documented(void **state ATTR_UNUSED)
+{
+	char *page = committed_read("doc/man/acached-json.7"), tag[80];
+	const struct row *r;
+	const char *fault;
+	size_t found = 0;
+
+	for (r = rows; r < rows + ARRAY_SIZE(rows); r++) {
+		if (strcmp(r->name, "acached_cluster_faults") != 0)
+			continue;
+		fault = strchr(r->label, '"') + 1;
+		snprintf(tag, sizeof(tag), ".TP\n.B %.*s\n",
+			 (int)strcspn(fault, "\""), fault);
+		if (!strstr(page, tag))
+			fail_msg("acached-json(7) lacks %s", r->label);
+		found++;
+	}
+	assert_true(found > 0);
+	free(page);
 }
 
 /* A histogram has names that end otherwise. */
@@ -152,9 +144,9 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 					    "doc/development/architecture.md",
 					    "doc/reference/prefetching.md",
 					    "doc/reference/write-path.md",
-					    "doc/reference/errors.md",
+					    "doc/man/acached-metrics.7",
 					    "doc/reference/audit-log.md",
-					    "doc/reference/health.md",
+					    "doc/man/acached-json.7",
 					    "doc/runbooks/cache.md",
 					    "doc/runbooks/lost-files.md",
 					    "doc/runbooks/nodes.md",
@@ -196,4 +188,5 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 	assert_true(found > 5);
 }
 
-TEST_MAIN(TEST(the_document_is_the_table), TEST(no_document_names_another))
+TEST_MAIN(TEST(the_document_is_the_table), TEST(each_fault_is_documented),
+	  TEST(no_document_names_another))

@@ -228,7 +228,7 @@ groups:
             expires soon, or has expired.
           description: >-
             Renew it. `acached admin report` names it and its host.
-          runbook: reference/health.md#credentials-that-expire
+          runbook: reference/troubleshooting.md#credentials-that-expire
 
       - alert: AcachedCacheTooSmall
         expr: |
