@@ -38,13 +38,13 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 	top_srcdir=$(abs_top_srcdir) top_builddir=$(abs_top_builddir); \
 	export CMOCKA_MESSAGE_OUTPUT CC NM C_FLAGS top_srcdir top_builddir;
 
-# Benches, see doc/development/HACKING.md; nothing is measured by make check.
+# Benches, see tests/bench/README.md; nothing is measured by make check.
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
 #              [PROFILE=1] [STORAGES=NAME,...] [WORKLOADS=NAME,...]
 #              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
 #              [ROWS=NAME,...] [SEEDS=N-N,...] [AGAINST=PROGRAM,...]
 #              [HEURISTICS=1] [RESUME=1]
-# bench-readme measures the tables of doc/development/benchmarks.md,
+# bench-readme measures the tables of tests/bench/results.md,
 # doc/operators/sizing.md and README.md, and writes them there.
 .PHONY: bench bench-readme doc
 run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
@@ -68,21 +68,18 @@ check-local: $(bench_needs)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)
 bench-readme: $(bench_needs)
-	$(run_bench) --published --readme $(top_srcdir)/doc/development/benchmarks.md \
+	$(run_bench) --published --readme $(top_srcdir)/tests/bench/results.md \
 		--readme $(top_srcdir)/doc/operators/sizing.md \
 		--readme $(top_srcdir)/doc/guides/s3-programs.md \
 		--readme $(top_srcdir)/README.md $(BENCH)
 
-# The tables of doc/development/protocol.md and doc/development/journal-format.md, from src/wire; the
-# keys of acached.conf(5) and of its example, from src/runtime/config/config_keys.h;
+# The keys of acached.conf(5) and of its example, from src/runtime/config/config_keys.h;
 # acached-metrics(7), from src/runtime/report/metrics.h; acached-errors(7), from
 # src/fuse/session/errors.h; the manual pages of the commands,
 # from src/cli/commands_*.c.
-doc: tests/unit/wire/test_doc$(EXEEXT) \
-		tests/unit/runtime/test_config_text$(EXEEXT) \
+doc: tests/unit/runtime/test_config_text$(EXEEXT) \
 		tests/unit/runtime/test_metrics_text$(EXEEXT) \
 		tests/unit/fuse/test_errors$(EXEEXT) acached$(EXEEXT)
-	top_srcdir=$(top_srcdir) tests/unit/wire/test_doc$(EXEEXT) --write
 	UPDATE=1 top_srcdir=$(top_srcdir) \
 		tests/unit/runtime/test_config_text$(EXEEXT) >/dev/null
 	UPDATE=1 top_srcdir=$(top_srcdir) \

@@ -77,6 +77,7 @@ dist_referencedoc_DATA += %D%/reference/posix.md
 dist_referencedoc_DATA += %D%/reference/prefetching.md
 dist_referencedoc_DATA += %D%/reference/restarts.md
 dist_referencedoc_DATA += %D%/reference/risks.md
+dist_referencedoc_DATA += %D%/reference/races.md
 dist_referencedoc_DATA += %D%/reference/s3-gateway.md
 dist_referencedoc_DATA += %D%/reference/services.md
 dist_referencedoc_DATA += %D%/reference/troubleshooting.md
@@ -100,12 +101,8 @@ dist_storagedoc_DATA += %D%/storage/s3.md
 developmentdocdir = $(docdir)/development
 dist_developmentdoc_DATA = %D%/development/HACKING.md
 dist_developmentdoc_DATA += %D%/development/architecture.md
-dist_developmentdoc_DATA += %D%/development/benchmarks.md
-dist_developmentdoc_DATA += %D%/development/csi.md
-dist_developmentdoc_DATA += %D%/development/guarantees.md
 dist_developmentdoc_DATA += %D%/development/journal-format.md
 dist_developmentdoc_DATA += %D%/development/protocol.md
-dist_developmentdoc_DATA += %D%/development/scale.md
 
 # README.md is installed beside the pages of doc/, so its links are adjusted.
 install-data-local:

@@ -2,7 +2,16 @@
  * The main function of `acached --role=csi`.
  *
  * As root it serves the Identity, Node and Controller services.  As another
- * user it is only a controller.  See doc/development/csi.md.
+ * user it is only a controller.  It has no credential for the cluster: each
+ * call brings the token that it acts with.  schema/csi.proto is our own subset
+ * of CSI 1.11, and other methods are answered with `Unimplemented`.
+ *
+ * A volume is a bind mount of STATE/mountpoints/KEY/mnt.  KEY is a hash of the
+ * token's secret, the path, its inode number and the mount options, so pods
+ * with the same volume share a FUSE connection.  An ordinary supervisor and
+ * fuse process, its *server*, serve each mountpoint (launch/managed.h).  The
+ * driver and the standby both hold its /dev/fuse descriptor and memory file
+ * (mountpoints/mirror.c), and mountpoints/plan.c says what each failure causes.
  *
  * On SIGTERM it deregisters, refuses new calls, waits briefly for those in
  * progress, and leaves the mountpoints to the standby.  Clients repeat the

@@ -1,7 +1,7 @@
 """Benchmarks the tasks that users choose a cache by, for the README.
 
 All run in real time, and every system has the same number of rounds.
-doc/development/benchmarks.md describes them.  --rows selects tasks by their
+tests/bench/results.md describes them.  --rows selects tasks by their
 names in CASES."""
 
 import json

@@ -358,7 +358,7 @@ class Cluster:
                   not k.startswith("ACACHED_TEST_NO_")]:  # see kernels.py
             del env[k]
         env[MARK] = self.mark
-        if "FUSE_LOOPS" in env:  # see HACKING.md
+        if "FUSE_LOOPS" in env:  # see tests/README.md
             env["ACACHED_FUSE_LOOPS"] = env["FUSE_LOOPS"]
         if self.key:
             env["ACACHED_CLUSTER_KEY_FILE"] = self.key

@@ -12,7 +12,7 @@ import os
 import re
 
 TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-GUARANTEES = os.path.join(TESTS, "../doc/development/guarantees.md")
+GUARANTEES = os.path.join(TESTS, "guarantees.md")
 
 SUITES = ("basic", "ci", "full", "long")
 

@@ -6,7 +6,7 @@
  * knowing it.  That is impossible while a majority of the voters has recently
  * acknowledged it, because a follower does not vote within the election timeout
  * after it heard from its leader.  A call that arrives while the lease is
- * expired waits until it is renewed.  doc/development/guarantees.md explains
+ * expired waits until it is renewed.  doc/development/architecture.md explains
  * why this makes reads linearizable.
  *
  * This is unrelated to the clients' metadata leases (master/leases/).  Runs on

@@ -26,7 +26,7 @@ SHORT = {"least_ms": 500}
 WITH_ALLUXIO = {"systems": ["acached", "acached as root", "native", "alluxio"],
                 "sizes": {**SHORT, "files": 1500}}
 # Options by benchmark, for about 45 minutes on two cores.  The text of
-# benchmarks.md states these sizes.  Alluxio comes last, because its processes
+# results.md states these sizes.  Alluxio comes last, because its processes
 # keep their memory until the run ends.
 PLAN = {"overview": {"systems": MOUNTED},
         "shards": {"systems": [*MOUNTED, "acached as root"], "sizes": SHORT},

@@ -111,7 +111,7 @@ def test_the_memory_for_a_pass_is_touched_and_freed(monkeypatch):
 
 
 def test_a_published_cell_has_one_figure_and_no_unit():
-    with open(os.path.join(acached.TOP, "doc/development/benchmarks.md")) as f:
+    with open(os.path.join(acached.TOP, "tests/bench/results.md")) as f:
         text = "".join(block[0] for block in publish.BLOCK.finditer(f.read()))
     rows = re.findall(r"^\| [^|]*(.*)\n(?!\|-)", text, re.M)
     assert rows
@@ -202,7 +202,7 @@ def test_the_published_benchmarks_are_those_that_the_pages_show():
             return [name for block in publish.BLOCK.findall(f.read())
                     for name in block[1].split()]
 
-    assert sorted(names_in("doc/development/benchmarks.md")) == \
+    assert sorted(names_in("tests/bench/results.md")) == \
         sorted(publish.PLAN)
     assert names_in("README.md") == ["headline"]
     assert names_in("doc/operators/sizing.md") == [

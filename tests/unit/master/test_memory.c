@@ -5,7 +5,7 @@
  *
  * Files are added as in a real master: listing records for directories of a
  * thousand files, then the block reports of a worker that caches them all.  The
- * environment variable FILES sets their number. doc/development/scale.md has
+ * environment variable FILES sets their number. tests/bench/scale.md has
  * the results.
  */
 #include "lib/test.h"

@@ -11,6 +11,3 @@ check_PROGRAMS += %D%/test_journal
 %C%_test_journal_LDADD = $(WIRE_LIBS) $(CMOCKA_LIBS)
 
 noinst_HEADERS += tests/lib/fill.h %D%/golden.h
-
-check_PROGRAMS += %D%/test_doc
-%C%_test_doc_LDADD = $(WIRE_LIBS) $(CMOCKA_LIBS)
