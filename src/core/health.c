@@ -286,10 +286,6 @@ static void health_assess_masters(const struct health_facts *facts,
 		finding_set(&out->faults[FAULT_NAMESPACE_FULL],
 			    "the namespace has reached its memory limit, and "
 			    "no entry can be forgotten");
-	if (facts->namespace_full && facts->upgrade_pending)
-		out->faults[FAULT_NAMESPACE_FULL].fix =
-			"run `acached admin upgrade finalize`, or raise "
-			"master.memory-limit";
 }
 
 static void health_assess_workers(const struct health_facts *facts,

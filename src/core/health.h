@@ -98,7 +98,6 @@ struct health_facts {
 	size_t n_mounts;
 	bool journal_full, checkpoints_failing; /* on the leader */
 	bool namespace_full;  /* listings are refused at the memory limit */
-	bool upgrade_pending; /* so that nothing can be forgotten */
 	bool persist_stalled; /* on any mount */
 	uint64_t lost_files;
 	/* The paths of the pins whose files were evicted for writes. */

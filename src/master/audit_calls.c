@@ -207,7 +207,7 @@ static void describe_upgrade(struct audited_call *d, const void *request)
 {
 	const struct upgrade_request *r = request;
 
-	if (!r->finalize && !r->format)
+	if (!r->format)
 		d->operation = NULL;
 }
 
@@ -650,11 +650,7 @@ void audit_finalized(struct audit *a, const struct namespace *tree,
 
 	add_detail(&d, "format=%u because %.*s", namespace_format(tree),
 		   SHOWN(reason));
-	if (record->type == JOURNAL_link)
-		d.path = path_of(&d, record->link.to);
 	audit_write(a, &(struct audit_event){ .via = "master",
 					      .operation = "upgrade_finalized",
-					      .path = d.path,
 					      .detail = d.detail });
-	free(d.path);
 }

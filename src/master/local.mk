@@ -147,6 +147,7 @@ libmaster_a_SOURCES += %D%/leftovers/comparison.c %D%/leftovers/comparison.h
 libmaster_a_SOURCES += %D%/leftovers/confirmed.c %D%/leftovers/confirmed.h
 libmaster_a_SOURCES += %D%/leftovers/stored_objects.c %D%/leftovers/stored_objects.h
 libmaster_a_SOURCES += %D%/leftovers/leftovers.c %D%/leftovers/leftovers.h
+libmaster_a_SOURCES += %D%/leftovers/old_format.c %D%/leftovers/old_format.h
 libmaster_a_SOURCES += %D%/leftovers/partial_dirs.c %D%/leftovers/partial_dirs.h
 libmaster_a_SOURCES += %D%/leftovers/pending.c %D%/leftovers/pending.h
 libmaster_a_SOURCES += %D%/leftovers/siblings.c %D%/leftovers/siblings.h
@@ -266,6 +267,7 @@ libmaster_a_SOURCES += %D%/state/call_queue.c %D%/state/call_queue.h
 libmaster_a_SOURCES += %D%/state/departures.c %D%/state/departures.h
 libmaster_a_SOURCES += %D%/state/mount_roots.c %D%/state/mount_roots.h
 libmaster_a_SOURCES += %D%/state/mount_turns.c %D%/state/mount_turns.h
+libmaster_a_SOURCES += %D%/state/migration.c %D%/state/migration.h
 libmaster_a_SOURCES += %D%/state/root_wait.c %D%/state/root_wait.h
 libmaster_a_SOURCES += %D%/state/worker_wait.c %D%/state/worker_wait.h
 

@@ -149,6 +149,7 @@ struct master *master_start(const struct master_options *o)
 	m->started_ms = loop_now_ms(o->loop);
 	init_quorum(m);
 	root_wait_init(m);
+	migration_init(m);
 	reports_init(&m->reports);
 	report_pacer_init(&m->report_pacer, o->loop, worker_report_waits, m);
 	m->worker_names = worker_names_new(o->loop, o->pool, o->workers_file);
@@ -234,6 +235,7 @@ static void on_term_ended(void *owner)
 
 static void stop_term(struct master *m, uint64_t drain_ms)
 {
+	migration_cancel(m);
 	root_wait_resume(m);
 	compare_follow(&m->compare);
 	call_queue_flush(&m->calls);

@@ -463,7 +463,8 @@ static struct storage_env storage_env_of(struct process *p)
 
 /* The master's loop must not run yet, so the requests get another one. */
 static int compare_backup(void *owner, struct namespace *ns,
-			  schema_bytes versions, struct err *err)
+			  schema_bytes versions, uint32_t format,
+			  struct err *err)
 {
 	struct process *p = owner;
 	struct storage_env env = storage_env_of(p);
@@ -473,8 +474,8 @@ static int compare_backup(void *owner, struct namespace *ns,
 	env.loop = loop_uv_new();
 	mounts_init(&mounts, &env, p->env->login->key);
 	mounts.credential = p->env->login->credential;
-	rv = leftovers_of_backup(ns, versions, p->env->dir, wall_ms(p), &mounts,
-				 err);
+	rv = leftovers_of_backup(ns, versions, format, p->env->dir, wall_ms(p),
+				 &mounts, err);
 	mounts_end(&mounts);
 	loop_uv_free(env.loop);
 	return rv;

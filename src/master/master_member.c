@@ -259,9 +259,8 @@ static void set_leader(struct master *m, const char *address)
 	m->leader = address ? mem_str(address) : NULL;
 }
 
-static void on_leads(void *owner, int code, const struct err *err)
+static void on_migrated(struct master *m, int code, const struct err *err)
 {
-	struct master *m = owner;
 	const struct term_options o = {
 		.loop = m->o.loop,
 		.journal = m->journal,
@@ -286,12 +285,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.owner = m,
 	};
 
-	if (m->stopped) /* already on its way out: too late to serve */
-		return;
 	if (!code) {
-		m->removed = false;
-		learn_cluster(m);
-		set_leader(m, NULL);
 		m->term = term_begin(&o);
 		replaced_resume(&m->term->retention.replaced, &m->ended);
 		compare_lead(&m->compare);
@@ -301,6 +295,22 @@ static void on_leads(void *owner, int code, const struct err *err)
 		quorum_changed(m);
 	}
 	master_tell_ready(m, code, err);
+}
+
+static void on_leads(void *owner, int code, const struct err *err)
+{
+	struct master *m = owner;
+
+	if (m->stopped) /* already on its way out: too late to serve */
+		return;
+	if (code) {
+		master_tell_ready(m, code, err);
+		return;
+	}
+	m->removed = false;
+	learn_cluster(m);
+	set_leader(m, NULL);
+	migration_begin(m, on_migrated);
 }
 
 /* Frees the terms that have got their last answer. */
@@ -342,6 +352,7 @@ static void on_follows(void *owner, const char *leader)
 
 	if (m->stopped)
 		return;
+	migration_cancel(m);
 	set_leader(m, leader);
 	if (m->term) {
 		log_info("no longer the leader", "leader=%s",

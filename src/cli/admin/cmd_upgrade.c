@@ -22,22 +22,23 @@ static json_t *upgrade_masters_json(const schema_str_array *masters)
 	return list;
 }
 
-/* Scripts of release 0.3.0 read "finalized", here and in the JSON, so it keeps
- * referring to that release's format. */
+/* Scripts read "finalized", here and in the JSON.  It refers to FORMAT_0_3, so
+ * only a leader of an earlier release can report that it is false. */
 static void upgrade_print(FILE *out, const struct upgrade_reply *r)
 {
 	const struct format_step *next = format_next_step(r->format);
 
-	if (r->format < FORMAT_0_3)
+	if (r->format < FORMAT_0_9) {
 		fprintf(out,
-			"format %u: not finalized; a rollback to %s is "
-			"possible\n",
-			r->format, next->old_release);
-	else
+			"format %u: the first leader of this release migrates "
+			"it to format %d\n",
+			r->format, FORMAT_0_9);
+	} else {
 		fprintf(out,
 			"format %u: finalized; masters of %s cannot read it\n",
 			r->format, format_last_step(r->format)->old_release);
-	if (next && r->format >= FORMAT_0_3)
+	}
+	if (next && r->format >= FORMAT_0_9)
 		fprintf(out,
 			"a rollback to %s is possible until `acached admin "
 			"upgrade finalize` switches to the next format\n",
@@ -89,7 +90,7 @@ int cmd_upgrade(struct cli *cli, int argc, char **argv)
 		return cli_misuse(
 			cli, "expected status or finalize, not \"%s\"", action);
 	rv = cli_call(cli, client_upgrade(finalize), upgrade_on_reply, &c);
-	if (rv == -EOPNOTSUPP || (finalize && c.leader_is_older))
+	if (finalize && c.leader_is_older)
 		rv = err_set(&cli->err, -EOPNOTSUPP,
 			     "the leader runs an older release: upgrade all "
 			     "masters first");

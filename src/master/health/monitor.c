@@ -12,7 +12,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/cluster/worker_ids.h"
-#include "core/namespace/format.h"
 #include "core/namespace/policy/rules.h"
 #include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
@@ -365,8 +364,6 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	facts.journal_full = journal.disk_full;
 	facts.checkpoints_failing = h->checkpoints_failing;
 	facts.namespace_full = memory_limit_is_exhausted(&t->loader.memory);
-	facts.upgrade_pending = !namespace_has_format(
-		journal_namespace(t->o.journal), FORMAT_0_3);
 	facts.workers = workers = health_monitor_workers(h, &facts.n_workers);
 	facts.expired = expired;
 	for (; facts.n_expired < h->credentials.n_expired; facts.n_expired++)

@@ -1,13 +1,15 @@
 /*
  * Restores a backup into an empty state directory.
  *
- * The whole image is read and verified, gets the new cluster's UUID, and is
- * written as a checkpoint.  Raft's files for a log that starts at that
+ * The whole image is read and verified.  It is migrated if its format is older
+ * than FORMAT_0_9, gets the new cluster's UUID, and is written as a
+ * checkpoint.  Raft's files for a log that starts at that
  * checkpoint are created in `raft_dir`.part.  Renaming that directory commits
  * the restore.  After a crash before the rename, the next attempt starts over.
  */
 #include "master/journal/restore.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -19,7 +21,7 @@
 
 #include "base/cluster_id.h"
 #include "base/mem.h"
-#include "core/namespace/namespace.h"
+#include "core/namespace/format.h"
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
 #include "master/journal/image_file.h"
@@ -104,22 +106,37 @@ static int make_log(const struct backup *b, int dir, raft_id member)
 	return rv;
 }
 
+static void migrate_image(struct namespace *ns, const struct backup *b)
+{
+	struct journal_record step = format_step_record(
+		format_last_step(FORMAT_0_9), (schema_str){ "", 0 });
+	struct namespace_result res;
+
+	step.stamp.time_ms = b->made_ms;
+	namespace_apply(ns, &step, &res);
+	assert(!res.code && namespace_format(ns) == FORMAT_0_9);
+}
+
 /* If outdated changes remain, the cluster gets an unrelated UUID.  Its workers
  * then have none of the drafts, which would overwrite newer objects. */
 static void adopt_namespace(const struct restore *r, int fd,
 			    const struct backup *b, struct namespace *ns,
 			    const uint8_t random[CLUSTER_ID_LEN])
 {
+	const uint32_t format = namespace_format(ns);
 	size_t len;
 	char *versions = backup_read_versions(fd, &len);
 	uint8_t uuid[CLUSTER_ID_LEN];
 	struct err err;
 
+	if (format < FORMAT_0_9)
+		migrate_image(ns, b);
 	memcpy(uuid, random, sizeof(uuid));
 	cluster_id_derive(uuid, b->cluster);
 	namespace_set_cluster(ns, uuid);
 	if (r->compare &&
-	    r->compare(r->owner, ns, (schema_bytes){ versions, len }, &err)) {
+	    r->compare(r->owner, ns, (schema_bytes){ versions, len }, format,
+		       &err)) {
 		log_warn("the backup's unpersisted files are lost",
 			 "error=\"%s\" fix=\"%s\"", err.msg,
 			 "restart the workers, and run acached fs recover");

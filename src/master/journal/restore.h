@@ -26,9 +26,10 @@ struct restore {
 	struct checkpoints *checkpoints;
 	size_t arena_size; /* memory limit of the namespace */
 	/* Optional.  Sets aside the unpersisted changes that no longer fit
-	 * their storages.  `versions` is from the backup's appendix. */
+	 * their storages.  `versions` is from the backup's appendix, and
+	 * `format` is the one that the backup had before it was migrated. */
 	int (*compare)(void *owner, struct namespace *ns, schema_bytes versions,
-		       struct err *err);
+		       uint32_t format, struct err *err);
 	void *owner;
 };
 

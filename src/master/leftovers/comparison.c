@@ -10,11 +10,11 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "core/namespace/conditions/conflicts.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/tags.h"
 #include "master/leftovers/siblings.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
+#include "wire/format.h"
 
 enum { REQUESTS_MAX = 64, PAGE_NAMES = 1000, SAMPLES_MAX = 1000 };
 
@@ -614,7 +614,7 @@ static void comparison_add_removed(const struct check *in,
 		known_find(&in->c->known, in->mount, path, &(bool){ false });
 
 	if (!o || o->is_removing ||
-	    !pending_holds_removal(&in->c->pending, ns, op))
+	    !pending_holds_removal(&in->c->pending, ns, op, in->c->format))
 		known_apply(&in->c->known, KNOWN_REMOVED, op->mount, op->path,
 			    bytes_of(""));
 	else if (op->kind == PERSIST_OP_DELETE_TREE)
@@ -665,7 +665,7 @@ static void comparison_add_siblings(const struct check *in,
 	const struct map_slot *slot;
 
 	*(slash ? slash : dir) = '\0';
-	if (is_stored && namespace_has_format(ns, FORMAT_0_7) &&
+	if (is_stored && in->c->format >= FORMAT_0_7 &&
 	    !pending_covers(&in->c->pending, in->mount, bytes_of(dir)) &&
 	    check_is_first(in, CHECK_LISTING, bytes_of(dir)))
 		siblings_load(&all, ns, &in->c->pending, in->mount, dir);
@@ -718,7 +718,8 @@ void comparison_start(struct comparison *c, struct mounts *mounts,
 	struct inode_view v;
 
 	list_init(&c->queue);
-	c->lacks_versions = !namespace_has_format(ns, FORMAT_0_6);
+	assert(c->format);
+	c->lacks_versions = c->format < FORMAT_0_6;
 	pending_load(&c->pending, ns);
 	while (pending_next_entry(ns, &b, &v)) {
 		if (namespace_ufs_path(ns, v.id, path, sizeof(path)) <= 0 ||
@@ -754,7 +755,8 @@ void comparison_start_live(struct comparison *c, const struct namespace *ns)
 	struct persist_op_view op = { 0 };
 
 	list_init(&c->queue);
-	c->lacks_versions = !namespace_has_format(ns, FORMAT_0_6);
+	assert(c->format);
+	c->lacks_versions = c->format < FORMAT_0_6;
 	c->is_live = c->known.keeps_previous = true;
 	while (persist_ops_next(ns, op.number, &op))
 		if (op.kind == PERSIST_OP_MOVE ||

@@ -38,6 +38,9 @@ struct comparison {
 	/* Set by the caller.  Each finding is added as KNOWN_FOREIGN. */
 	struct known known;
 	uint64_t interrupted_ms;
+	/* The format in which the changes were made, before any migration.  It
+	 * tells what was logged of them. */
+	uint32_t format;
 	const struct map *adopted; /* the mounts to compare, by ID; NULL: all */
 	/* The changes are those of a backup.  Files that were open are compared
 	 * too, because their writers may have gone on. */
@@ -50,7 +53,7 @@ struct comparison {
 	unsigned requests; /* in flight */
 	bool is_live;      /* Operations are running, so a missing object proves
 			      nothing. */
-	bool lacks_versions; /* The job was run by an older release. */
+	bool lacks_versions; /* That format had no version log. */
 	unsigned samples;    /* see check_may_sample() */
 	struct pending pending;
 	struct list queue;

@@ -2,6 +2,7 @@
  * records of the last one have ended. */
 #include "master/leftovers/leftovers.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -14,6 +15,7 @@
 #include "launch/run_hints.h"
 #include "master/leftovers/comparison.h"
 #include "master/leftovers/confirmed.h"
+#include "master/leftovers/old_format.h"
 #include "master/leftovers/siblings.h"
 #include "master/leftovers/version_log.h"
 #include "runtime/loop/loop_uv.h"
@@ -42,6 +44,7 @@ struct leftovers {
 	struct version_log log;
 	struct confirmed confirmed;
 	uint64_t interrupted_ms;
+	uint32_t format; /* as in struct comparison */
 	enum leftovers_state state;
 	struct comparison comparison;
 	struct map adopted; /* by the ID of the mount */
@@ -93,6 +96,7 @@ struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms)
 	version_log_open(&l->log, l->state_dir);
 	leftovers_read_adopted(l); /* The master may restart during a pass. */
 	l->interrupted_ms = interrupted_ms;
+	l->format = old_format_load(state_dir, interrupted_ms);
 	return l;
 }
 
@@ -103,6 +107,8 @@ struct leftovers *leftovers_new_for_backups(const char *dir)
 	version_log_open_in_memory(&l->log, dir, &l->live.known);
 	l->live.of_backup = true;
 	l->interrupted_ms = NO_DATE_EXCUSES;
+	/* An older format could only let a date excuse an object here. */
+	l->format = FORMAT_NEWEST;
 	return l;
 }
 
@@ -120,6 +126,14 @@ const char *leftovers_state_dir(const struct leftovers *l)
 bool leftovers_are_inherited(const struct leftovers *l)
 {
 	return l->interrupted_ms != 0;
+}
+
+int leftovers_save_format(struct leftovers *l, uint32_t format, struct err *err)
+{
+	if (!leftovers_are_inherited(l))
+		return 0;
+	l->format = format;
+	return old_format_save(l->state_dir, l->interrupted_ms, format, err);
 }
 
 bool leftovers_stay(const struct leftovers *l, uint32_t mount)
@@ -175,7 +189,7 @@ static void leftovers_on_record(struct journal_req *req,
 static void leftovers_submit(struct leftovers *l, struct journal_record *record)
 {
 	struct leftovers_record *r = mem_alloc(sizeof(*r));
-	struct namespace_result res = { .code = ERR_NOT_FINALIZED };
+	struct namespace_result res;
 
 	r->l = l;
 	r->type = record->type;
@@ -186,9 +200,9 @@ static void leftovers_submit(struct leftovers *l, struct journal_record *record)
 		return;
 	}
 	record->stamp.time_ms = l->now_ms;
-	if (!format_missing_step(namespace_format(l->backup),
-				 journal_record_needs(record)))
-		namespace_apply(l->backup, record, &res);
+	assert(!format_missing_step(namespace_format(l->backup),
+				    journal_record_needs(record)));
+	namespace_apply(l->backup, record, &res);
 	leftovers_on_record(&r->req, &res);
 }
 
@@ -257,22 +271,6 @@ static bool op_is_for_spill(const struct persist_op_view *op)
 	return is;
 }
 
-/* Kept files get their directory only in FORMAT_0_7, which the job is about to
- * finalize anyway.  A format before FORMAT_0_6 must stay, since it tells the
- * comparison that there is no version log.  So must that of a cluster which
- * keeps another job's leftovers. */
-static void leftovers_finalize(struct leftovers *l, const struct namespace *ns)
-{
-	static const char reason[] = "`acached run` has set leftovers aside";
-	struct journal_record record =
-		format_step_record(format_last_step(FORMAT_0_7),
-				   (schema_str){ reason, sizeof(reason) - 1 });
-
-	if (namespace_format(ns) == FORMAT_0_6 &&
-	    !leftovers_stay_anywhere(l, ns))
-		leftovers_submit(l, &record);
-}
-
 /* The comparison has changed its own copy of the log. */
 static void leftovers_undo(struct leftovers *l, const struct namespace *ns)
 {
@@ -289,8 +287,8 @@ static void leftovers_undo(struct leftovers *l, const struct namespace *ns)
 	known_clear(&logged);
 }
 
-/* A spilled file exists only in the storage.  In an older format, a refusal
- * moves it to a conflict name there. */
+/* A spilled file exists only in the storage.  If its entry is gone, a refusal
+ * ends the move. */
 static void leftovers_keep_spills(struct leftovers *l,
 				  const struct namespace *ns)
 {
@@ -310,8 +308,7 @@ static void leftovers_keep_spills(struct leftovers *l,
 		if (op.kind != PERSIST_OP_MOVE ||
 		    !comparison_foreign(&l->comparison, op.mount))
 			continue;
-		if (namespace_has_format(ns, FORMAT_0_7) &&
-		    !namespace_get(ns, op.id, &v))
+		if (!namespace_get(ns, op.id, &v))
 			leftovers_push(l, RECOVER_KEEP_SPILL, op.number);
 		else if (refusals_may_end(ns, op.number))
 			leftovers_submit(l, &record);
@@ -350,12 +347,7 @@ static void leftovers_keep(struct leftovers *l, const struct namespace *ns)
 		    memmem(v.name.ptr, v.name.len, KEPT_PREFIX,
 			   strlen(KEPT_PREFIX)))
 			continue;
-		if (namespace_has_format(ns, FORMAT_0_6))
-			leftovers_push(l, RECOVER_KEEP_UNSTORED, v.id);
-		else if (!S_ISDIR(v.mode))
-			leftovers_push(l, RECOVER_KEEP_FILE, v.id);
-		else if (!persist_ops_may_be_stored(ns, v.id))
-			leftovers_push(l, RECOVER_KEEP_DIR, v.id);
+		leftovers_push(l, RECOVER_KEEP_UNSTORED, v.id);
 	}
 }
 
@@ -444,6 +436,7 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
 	case LEFTOVERS_IDLE:
 		c->adopted = &l->adopted;
 		c->interrupted_ms = l->interrupted_ms;
+		c->format = l->format;
 		version_log_load(&l->log, &c->known);
 		comparison_start(c, mounts, ns);
 		break;
@@ -456,22 +449,17 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
 		break;
 	case LEFTOVERS_STOPPING:
 		l->made = persist_ops_totals(ns).made;
-		leftovers_finalize(l, ns);
 		leftovers_undo(l, ns);
 		comparison_check_partial(c, mounts, ns, &l->partial);
 		break;
 	case LEFTOVERS_UNDOING:
-		if (namespace_has_format(ns, FORMAT_0_7))
-			comparison_find_gone(c, mounts, ns);
-		else
-			leftovers_keep_spills(l, ns);
+		comparison_find_gone(c, mounts, ns);
 		break;
 	case LEFTOVERS_FINDING_GONE:
 		leftovers_keep(l, ns);
 		break;
 	case LEFTOVERS_KEEPING:
-		if (namespace_has_format(ns, FORMAT_0_7))
-			leftovers_keep_spills(l, ns);
+		leftovers_keep_spills(l, ns);
 		break;
 	case LEFTOVERS_KEEPING_SPILLS:
 		leftovers_complete_verdict(l, ns);
@@ -507,18 +495,13 @@ static void backup_set_aside(struct leftovers *l, struct mounts *mounts)
 	backup_apply_steps(l);
 	if (c->all.failure.code)
 		return;
-	if (!namespace_has_format(ns, FORMAT_0_7)) {
-		leftovers_keep_spills(l, ns);
-	} else {
-		comparison_find_gone(c, mounts, ns);
-		backup_await_checks(l, mounts);
-		/* At worst, a kept file brings its directory back. */
-		c->all.failure = (struct err){ 0 };
-	}
+	comparison_find_gone(c, mounts, ns);
+	backup_await_checks(l, mounts);
+	/* At worst, a kept file brings its directory back. */
+	c->all.failure = (struct err){ 0 };
 	leftovers_keep(l, ns);
 	backup_apply_steps(l);
-	if (namespace_has_format(ns, FORMAT_0_7))
-		leftovers_keep_spills(l, ns);
+	leftovers_keep_spills(l, ns);
 	backup_apply_steps(l);
 }
 
@@ -565,8 +548,8 @@ static void backup_find_mounts(struct leftovers *l, struct map *changed)
 }
 
 int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
-			const char *dir, uint64_t now_ms, struct mounts *mounts,
-			struct err *err)
+			uint32_t format, const char *dir, uint64_t now_ms,
+			struct mounts *mounts, struct err *err)
 {
 	struct leftovers l = { .backup = ns, .now_ms = now_ms };
 	struct comparison *c = &l.comparison;
@@ -593,6 +576,7 @@ int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
 		c->adopted = &l.adopted;
 		c->of_backup = true;
 		c->interrupted_ms = NO_DATE_EXCUSES;
+		c->format = format;
 		version_log_load(&l.log, &c->known);
 		backup_judge(&l, mounts, &m);
 		rv = leftovers_end(&l, &c->all.failure, err);
@@ -657,6 +641,7 @@ static void admission_start(struct leftovers *l, struct mounts *mounts,
 	}
 	if (!l->live.is_live) {
 		l->live.interrupted_ms = l->interrupted_ms;
+		l->live.format = l->format;
 		comparison_start_live(&l->live, ns);
 	}
 	a->is_refused = comparison_foreign(&l->live, op->mount);

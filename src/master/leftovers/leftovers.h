@@ -28,6 +28,10 @@ char *leftovers_export(const struct leftovers *l, const struct namespace *ns,
 const char *leftovers_state_dir(const struct leftovers *l);
 /* Whether this master serves only to persist the changes of an earlier run. */
 bool leftovers_are_inherited(const struct leftovers *l);
+/* Call it before the namespace is migrated from `format` (old_format.h).
+ * Blocks. */
+int leftovers_save_format(struct leftovers *l, uint32_t format,
+			  struct err *err) MUST_CHECK;
 /* Reads the keeper's list again.  Blocks. */
 void leftovers_read_adopted(struct leftovers *l);
 /* Whether the mount is inherited, but not adopted. */
@@ -62,12 +66,13 @@ int leftovers_admit(struct leftovers *l, struct mounts *mounts,
 /*
  * Decides in the same way on the unpersisted changes of a backup, before a
  * cluster starts from it.  `versions` is from leftovers_export(), and is
- * saved in `dir` for leftovers_new_for_backups().  If a storage cannot be
- * examined, the changes to it are guarded (refusals.h).
+ * saved in `dir` for leftovers_new_for_backups().  `format` is the backup's
+ * own; `ns` has been migrated.  If a storage cannot be examined, the changes to
+ * it are guarded (refusals.h).
  *
  * It changes `ns` without a journal, and runs the loop of `mounts` until it is
  * done.  It fails if some changes could be neither set aside nor guarded.
  */
 int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
-			const char *dir, uint64_t now_ms, struct mounts *mounts,
-			struct err *err) MUST_CHECK;
+			uint32_t format, const char *dir, uint64_t now_ms,
+			struct mounts *mounts, struct err *err) MUST_CHECK;

@@ -8,9 +8,9 @@
 #include "base/path.h"
 #include "core/namespace/changes/scratch.h"
 #include "core/namespace/conditions/conflicts.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/notes.h"
 #include "core/namespace/persist/tags.h"
+#include "wire/format.h"
 
 enum pending_use {
 	USE_TOUCHED = 1,
@@ -148,16 +148,17 @@ bool pending_covers(const struct pending *p, uint32_t mount, schema_bytes path)
 	return pending_uses_above(p, mount, path) & USE_COVERED;
 }
 
-/* Release 0.6.0 did not log starts, so the order of write-back must tell. */
+/* Before FORMAT_0_7 no starts were logged, so the order of write-back must
+ * tell.  Before FORMAT_0_5 the job noted no order either. */
 bool pending_holds_removal(const struct pending *p, const struct namespace *ns,
-			   const struct persist_op_view *op)
+			   const struct persist_op_view *op, uint32_t format)
 {
 	const uintptr_t first = (uintptr_t)map_get(&p->uploads, op->mount);
 	struct note_view note;
 
-	if (!first || !pending_is_removal(op))
+	if (!first || !pending_is_removal(op) || format < FORMAT_0_5)
 		return false;
-	return namespace_has_format(ns, FORMAT_0_7) ||
+	return format >= FORMAT_0_7 ||
 	       (notes_get(ns, true, op->number, &note) && first < note.at &&
 		!(pending_uses_above(p, op->mount, op->path) & USE_NEEDED));
 }

@@ -19,9 +19,9 @@ bool pending_touches(const struct pending *p, uint32_t mount,
 /* Whether a move or a removal has a path at or above this one. */
 bool pending_covers(const struct pending *p, uint32_t mount, schema_bytes path);
 /* Whether the operation is a removal that still waits for an upload or a copy,
- * unless the version log has its start. */
+ * unless the version log has its start.  `format` is that of the job. */
 bool pending_holds_removal(const struct pending *p, const struct namespace *ns,
-			   const struct persist_op_view *op);
+			   const struct persist_op_view *op, uint32_t format);
 void pending_clear(struct pending *p);
 
 /* Whether everything is persisted, apart from scratch entries. */

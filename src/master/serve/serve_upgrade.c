@@ -26,6 +26,9 @@ bool masters_all_know(void *owner, enum journal_type type)
 	uint32_t records;
 	unsigned i;
 
+	/* The migration has its own rule (master/state/migration.h). */
+	if (type == JOURNAL_finalize_0_9)
+		return true;
 	/* The journal's first record comes before it has returned. */
 	for (i = 0; m->journal && journal_member(m->journal, i, &member); i++) {
 		records = peers_records(m->peers, member.id);
@@ -70,7 +73,7 @@ static void upgrade_reply_state(struct term *t, struct rpc_call *call)
 	const uint32_t needed = format_last_step(FORMAT_NEWEST)->record;
 	struct upgrade_reply reply = {
 		.format = namespace_format(ns),
-		.finalized = namespace_has_format(ns, FORMAT_0_3),
+		.finalized = true,
 		.older.at = older,
 		.silent.at = silent,
 		.newest = FORMAT_NEWEST,
@@ -110,7 +113,7 @@ static void upgrade_on_applied(struct journal_req *journal,
 void serve_upgrade(void *role, struct rpc_call *call, const void *request)
 {
 	const struct upgrade_request *req = request;
-	const uint32_t format = req->finalize ? FORMAT_0_3 : req->format;
+	const uint32_t format = req->format;
 	const struct format_step *step = format_last_step(format);
 	struct journal_record record;
 	struct term *t = role;

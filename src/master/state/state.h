@@ -15,6 +15,7 @@
 #include "master/quorum/transfer.h"
 #include "master/security/trust.h"
 #include "master/state/call_queue.h"
+#include "master/state/migration.h"
 #include "master/state/options.h"
 #include "master/state/root_wait.h"
 #include "master/state/term.h"
@@ -51,6 +52,7 @@ struct master {
 	struct resume_notes notes;
 	struct command_times times;
 	struct root_wait root_wait;
+	struct migration migration;
 	struct term *term; /* NULL unless this master is the leader */
 	char *leader;      /* address of another master that leads; or NULL */
 	uint64_t started_ms;

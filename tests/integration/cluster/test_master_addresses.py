@@ -170,7 +170,7 @@ def test_a_released_quorum_is_upgraded_and_moved_at_once(cluster):
     described = json.loads((archive / "described.json").read_text())
     assert [u["name"] for u in site.json("admin", "user", "list")] == \
         [u["name"] for u in described["users"]]
-    assert site.json("admin", "upgrade")["format"] == 5
+    assert site.json("admin", "upgrade")["format"] == 11
 
 
 @pytest.mark.long

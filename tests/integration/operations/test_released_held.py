@@ -18,11 +18,11 @@ import released_held as kept
 import released_run
 from released import stored
 
-FORMATS = {"b4a727e6": 7, "e00690f1": 8, "5f0e67af": 9, "465326dc": 10,
-           "d5188cf6": 10, "a4345bb1": 11}
+RELEASES = ["b4a727e6", "e00690f1", "5f0e67af", "465326dc", "d5188cf6",
+            "a4345bb1"]
 
 pytestmark = [pytest.mark.parametrize("how", ["stopped", "killed"]),
-              pytest.mark.parametrize("release", FORMATS)]
+              pytest.mark.parametrize("release", RELEASES)]
 
 
 def contents(sizes, prefix=""):
@@ -82,7 +82,7 @@ def test_a_cluster_with_held_changes_opens_without_loss(
     assert stored(s3, kept.BUCKET, kept.UNPERSISTED) == {
         kept.UNPERSISTED: kept.CACHED["s3/" + kept.UNPERSISTED]}
 
-    assert cluster.admin_json("upgrade")["format"] == FORMATS[release]
+    assert cluster.admin_json("upgrade")["format"] == 11
     assert cluster.admin_json("upgrade finalize")["format"] == \
         released.NEWEST_FORMAT
     run, before = site.top / "s3/run", contents(kept.STORED, "run/")

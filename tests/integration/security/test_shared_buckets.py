@@ -243,13 +243,9 @@ def test_a_storage_with_modes_keeps_them(cluster, top):
     assert (access("m")[2], access("m/f")[2]) == (0o2770, 0o600)
 
 
-def test_the_mode_options_wait_for_finalizing(cluster, bucket):
+def test_a_migrated_cluster_takes_the_mode_options(cluster, bucket):
     released.install_state(cluster, released.RELEASE_0_8)
     cluster.start(mountpoint=False)
-    for option in MODES:
-        assert "upgrade finalize" in mount(cluster, bucket, "/m", option,
-                                           check=False).stderr
-    cluster.admin("upgrade finalize")
     mount(cluster, bucket, "/m", *MODES)
 
 

@@ -208,6 +208,11 @@ check_PROGRAMS += %D%/test_quorum_upgrade
 %C%_test_quorum_upgrade_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=peers_records \
 	-Wl,--wrap=journal_record_needs
 %C%_test_quorum_upgrade_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_migration
+%C%_test_migration_SOURCES = %D%/test_migration.c $(QUORUM_FIXTURE)
+%C%_test_migration_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=peers_records \
+	-Wl,--wrap=format_step_record -Wl,--wrap=migration_begin
+%C%_test_migration_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_quorum_forgetting
 %C%_test_quorum_forgetting_SOURCES = %D%/test_quorum_forgetting.c $(QUORUM_FIXTURE)
 %C%_test_quorum_forgetting_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)

@@ -16,7 +16,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
 #include "lib/disk_journal.h"
+#include "lib/old_format.h"
 #include "lib/tempdir.h"
 #include "master/journal/backup.h"
 #include "master/journal/restore.h"
@@ -33,6 +35,7 @@ static struct fixture {
 	char *bytes; /* of the file */
 	size_t len;
 	struct err err;
+	uint32_t format, compared_format; /* of the backup */
 } f;
 
 struct save {
@@ -103,6 +106,7 @@ static int setup(void **state ATTR_UNUSED)
 	for (i = 0; i < MOUNTS; i++)
 		assert_int_equal(disk_journal_mount_one(&j, i, 100), 0);
 	back_up(&j);
+	f.format = namespace_format(journal_namespace(j.journal));
 	disk_journal_stop(&j);
 	return 0;
 }
@@ -117,11 +121,21 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
+static int on_compare(void *owner ATTR_UNUSED, struct namespace *ns,
+		      schema_bytes versions ATTR_UNUSED, uint32_t format,
+		      struct err *err ATTR_UNUSED)
+{
+	assert_true(namespace_has_format(ns, FORMAT_0_9));
+	f.compared_format = format;
+	return 0;
+}
+
 static int restore_with(const uint8_t *with)
 {
 	struct restore r = { .file = f.file,
 			     .raft_dir = f.raft,
 			     .key = with,
+			     .compare = on_compare,
 			     .arena_size = ARENA };
 	int rv;
 
@@ -176,6 +190,19 @@ static void a_new_cluster_starts_with_the_namespace_of_a_backup(
 	disk_journal_stop(&j);
 	start(&j);
 	check_tree(&j, 1);
+	disk_journal_stop(&j);
+}
+
+static void an_old_backup_is_migrated(void **state ATTR_UNUSED)
+{
+	struct disk_journal j;
+
+	assert_int_equal(restore_with(key), 0);
+	assert_int_equal(f.compared_format, f.format);
+	start(&j);
+	check_tree(&j, 0);
+	assert_int_equal(namespace_format(journal_namespace(j.journal)),
+			 FORMAT_0_9);
 	disk_journal_stop(&j);
 }
 
@@ -315,6 +342,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST_WITH(a_new_cluster_starts_with_the_namespace_of_a_backup),
+		TEST_OLD(an_old_backup_is_migrated),
 		TEST_WITH(repeating_a_restore_keeps_later_changes),
 		TEST_WITH(another_key_is_refused_before_anything_is_written),
 		TEST_WITH(a_file_that_is_not_a_backup_is_refused),

@@ -50,7 +50,6 @@ struct keeper {
 	unsigned failed_for_others; /* with the journal on this node */
 
 	/* On the master's node, about the present cluster. */
-	uint32_t format;
 	bool is_warm[RUN_STORAGES_MAX]; /* An earlier run has mounted it. */
 	bool has_lost_links;
 	char conflict[512]; /* the first conflict name of the job, or "" */

@@ -16,7 +16,6 @@
 #include "launch/supervisor.h"
 #include "runtime/secrets/secret.h"
 #include "runtime/system/clock.h"
-#include "wire/format.h"
 #include "wire/leftovers.h"
 #include "wire/persist_errors.h"
 
@@ -241,17 +240,6 @@ static int keeper_recover(struct recovery *plan, bool confirm)
 	}
 }
 
-/* See leftovers_finalize() in master/leftovers. */
-static int keeper_confirm_recovery(struct keeper *k, struct recovery *plan)
-{
-	const int rv =
-		k->format == FORMAT_0_6 && keeper_overlap(k) == OVERLAP_ALL
-			? cli_call(&k->cli, client_upgrade(true), NULL, NULL)
-			: 0;
-
-	return rv ? rv : keeper_recover(plan, true);
-}
-
 /* A refused rename or removal leaves nothing to persist. */
 static int keeper_persist_below(struct keeper *k, const char *path)
 {
@@ -270,8 +258,7 @@ static int keeper_persist_below(struct keeper *k, const char *path)
 	if (rv && (absent = keeper_check_replicas(k)))
 		return absent;
 	if (rv && !keeper_recover(&plan, false) &&
-	    (plan.listed ? !keeper_confirm_recovery(k, &plan)
-			 : rv == ERR_REFUSED)) {
+	    (plan.listed ? !keeper_recover(&plan, true) : rv == ERR_REFUSED)) {
 		rv = keeper_persist_all(k, path);
 		why = k->cli.err;
 	}

@@ -19,17 +19,14 @@
 #include "codec/text.h"
 #include "launch/run_hints.h"
 #include "ufs/driver.h"
-#include "wire/format.h"
 
-/* The mount options of `acached run`, which the user's override.  Each needs a
- * format, which a cluster with the leftovers of an older release may lack. */
+/* The mount options of `acached run`, which the user's override. */
 static const struct {
 	const char *key, *value;
-	uint32_t format;
 } default_options[] = {
-	{ "umask", "0", 0 }, /* `fs updateMount --replace` would keep it. */
-	{ LINKS_OPTION, "true", FORMAT_0_5 },
-	{ WRITERS_OPTION, "one", FORMAT_0_5 },
+	{ "umask", "0" }, /* `fs updateMount --replace` would keep it. */
+	{ LINKS_OPTION, "true" },
+	{ WRITERS_OPTION, "one" },
 };
 
 /* A job survives a restart of its storage or proxy. */
@@ -117,12 +114,6 @@ static uint64_t keeper_previous_identity(const struct keeper *k,
 
 /* ---- mounting ---- */
 
-static int keeper_on_format(void *format, const void *reply)
-{
-	*(uint32_t *)format = ((const struct upgrade_reply *)reply)->format;
-	return 0;
-}
-
 /* Returns the storage's name of RETRY_OPTION, or NULL if it has none. */
 static const char *keeper_retry_option(const struct run_storage *s)
 {
@@ -145,12 +136,10 @@ static int keeper_write_options(struct keeper *k, unsigned storage)
 				   (unsigned)getegid()) > 0;
 
 	for (size_t i = 0; ok && i < ARRAY_SIZE(default_options); i++)
-		if (default_options[i].format <= k->format &&
-		    !settings_has_option(lines, default_options[i].key))
+		if (!settings_has_option(lines, default_options[i].key))
 			ok = dprintf(fd, "%s=%s\n", default_options[i].key,
 				     default_options[i].value) > 0;
-	if (ok && retry && k->format >= FORMAT_0_7 &&
-	    !settings_has_option(lines, retry))
+	if (ok && retry && !settings_has_option(lines, retry))
 		ok = dprintf(fd, "%s=" RETRY_TIME "\n", retry) > 0;
 	for (unsigned i = 0; ok && i < lines->n; i++)
 		ok = dprintf(fd, "%s\n", lines->at[i]) > 0;
@@ -247,8 +236,7 @@ static int keeper_inherit_group(struct keeper *k, const struct run_storage *s)
 
 int keeper_mount(struct keeper *k)
 {
-	int rv = cli_call(&k->cli, client_upgrade(false), keeper_on_format,
-			  &k->format);
+	int rv = 0;
 
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++)
 		rv = keeper_mount_at(k, i, k->o->storages[i].path,
@@ -503,9 +491,6 @@ int keeper_adopt_mounts(struct keeper *k)
 	struct mount_table t = { 0 };
 	int rv = keeper_cancel_jobs(k);
 
-	if (!rv)
-		rv = cli_call(&k->cli, client_upgrade(false), keeper_on_format,
-			      &k->format);
 	if (!rv)
 		rv = mount_table_load(&t, k);
 	keeper_choose_adopted(k, &t);

@@ -450,6 +450,11 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 		m->slots.own.nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
 		own->ended_ms = 0;
+	} else if (m->slots.own.version != SLOT_VERSION_0_4 &&
+		   m->slots.own.version < SLOT_VERSION_0_9) {
+		/* The master migrates the journal.  No earlier release could
+		 * judge its leftovers afterwards. */
+		m->slots.own.version = SLOT_VERSION;
 	}
 	return slots_save(&m->slots, err);
 }
@@ -802,8 +807,8 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	}
 	if (end == MEETING_UNPERSISTED)
 		own->use = m->plan.previous;
-	/* Leftovers stay open to the release that has written them.  Persisting
-	 * them may have finalized the journal. */
+	/* The leftovers of release 0.9.0 stay open to it.  Persisting them may
+	 * have finalized the journal. */
 	if (end == MEETING_SETTLED && own->version != SLOT_VERSION_0_4)
 		own->version = SLOT_VERSION;
 	if (end == MEETING_OTHERS_REMAIN)
