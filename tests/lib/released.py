@@ -130,7 +130,7 @@ def next_program():
 
 
 def unpack(name, to):
-    """Makes `to`/stopped and `to`/killed."""
+    """Makes the archive's directories, such as `to`/stopped."""
     os.makedirs(to)
     subprocess.run(["tar", "-C", to, *XATTRS, "-xJf",
                     os.path.join(STATES, name + ".tar.xz")], check=True)
@@ -247,6 +247,15 @@ def keep(program, top, how):
         server.stop()
 
 
+def pack(kept, name):
+    """Archives the directories in `kept`."""
+    subprocess.run(
+        ["tar", "-C", kept, *XATTRS, "-cSJf",
+         os.path.join(STATES, name + ".tar.xz"), "--owner=0", "--group=0",
+         "--sort=name", "--exclude=sock", "--exclude=handover",
+         "--exclude=writes", *sorted(os.listdir(kept))], check=True)
+
+
 def main(usage, keep_state, suffix=""):
     """Archives the states that `keep_state` leaves, as keep() does."""
     if len(sys.argv) != 3:
@@ -255,12 +264,7 @@ def main(usage, keep_state, suffix=""):
         top = pathlib.Path(directory)
         for how in ("stopped", "killed"):
             keep_state(os.path.abspath(sys.argv[1]), top, how)
-        subprocess.run(
-            ["tar", "-C", top / "kept", *XATTRS, "-cSJf",
-             os.path.join(STATES, sys.argv[2] + suffix + ".tar.xz"),
-             "--owner=0", "--group=0", "--sort=name", "--exclude=sock",
-             "--exclude=handover", "--exclude=writes", "stopped", "killed"],
-            check=True)
+        pack(top / "kept", sys.argv[2] + suffix)
 
 
 if __name__ == "__main__":

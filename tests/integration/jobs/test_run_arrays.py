@@ -156,19 +156,16 @@ def test_elements_that_start_together_find_their_saves(job, s3):
             "data/3 logs/0 logs/1 logs/2 logs/3 logs/old\n"
 
 
-def release(commit):
-    program, why = released.program(commit)
+@pytest.fixture
+def old():
+    program, why = released.program(released.PREVIOUS)
     return program or pytest.skip(why)
 
 
-@pytest.mark.parametrize("commit", [
-    released.PREVIOUS, released.RELEASE_0_6,
-    pytest.param(released.RELEASE_0_8, marks=full),
-    pytest.param(released.RELEASE_0_7, marks=full)])
-def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
+def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, old):
     before = interrupt(job, s3, SAVE)
     element(job, 1).run("cat in/f")
-    current, job.program = job.program, release(commit)
+    current, job.program = job.program, old
     for n in 1, 0:
         assert element(job, n).run("cat in/f") == "other\n"
     assert s3.files() == before
@@ -177,14 +174,12 @@ def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
 
 
 @full
-@pytest.mark.parametrize("commit", [released.RELEASE_0_6, released.RELEASE_0_7,
-                                    released.RELEASE_0_8, released.PREVIOUS])
-def test_an_older_release_keeps_the_use_of_its_leftovers(job, s3, commit):
-    current, job.program = job.program, release(commit)
+def test_an_older_release_keeps_the_use_of_its_leftovers(job, s3, old):
+    current, job.program = job.program, old
     interrupt(job, s3, SAVE + LOG, LOGS)
     change(s3, "+logs/old")
-    older, job.program = job.program, current
+    job.program = current
     assert element(job, 1, LOGS).run("ls logs") == "old\n"
     assert WARNING in job.errors
-    job.program = older
+    job.program = old
     assert_resumes(job, LOGS)

@@ -98,8 +98,8 @@ def test_a_parent_of_the_storage_is_no_directory_now(desk, bucket, change):
 
 
 @pytest.mark.full
-def test_a_mount_of_release_0_8_0(desk, bucket):
-    old, why = released.program(released.RELEASE_0_8)
+def test_a_mount_of_the_last_release(desk, bucket):
+    old, why = released.program(released.PREVIOUS)
     if not old:
         pytest.skip(why)
     bucket.put("ckpt/last", b"old")

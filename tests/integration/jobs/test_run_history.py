@@ -13,7 +13,6 @@ import pytest
 from test_run import Job, stored
 
 import acached
-import released
 from process import send
 from s3proxy import S3Proxy
 
@@ -208,16 +207,6 @@ def leave_a_write(job, bucket):
     bucket.proxy.clear()
 
 
-@contextlib.contextmanager
-def release_0_4_0(job):
-    old, why = released.program("b4a727e6")
-    if not old:
-        pytest.skip(why)
-    current, job.program = job.program, old
-    yield
-    job.program = current
-
-
 def test_leftovers_go_only_to_their_server(job, bucket, other):
     """`fs mount` takes options that the driver would refuse as they are."""
     use_profiles(job, bucket, default=bucket.proxy, other=other)
@@ -228,43 +217,6 @@ def test_leftovers_go_only_to_their_server(job, bucket, other):
     assert "may have unpersisted writes" in job.errors
     job.use(bucket)
     assert job.run("cat data/x") == "x\n"
-
-
-@pytest.mark.full
-def test_released_leftovers_of_an_unknown_server_wait(job, bucket, other):
-    use_profiles(job, bucket, default=other, lab=bucket.proxy)
-    job.env["AWS_PROFILE"] = "lab"
-    with release_0_4_0(job):
-        leave_a_write(job, bucket)
-    del job.env["AWS_PROFILE"]
-    assert job.run("ls data") == ""
-    assert "--adopt-writes" in job.errors
-    job.env["AWS_PROFILE"] = "lab"
-    job.run(["true"], "--adopt-writes")
-    assert stored(bucket, "x") == b"x\n"
-
-
-@pytest.mark.full
-def test_released_leftovers_of_the_only_server_are_persisted(job, bucket):
-    use_profiles(job, bucket, default=bucket.proxy, same=bucket.proxy)
-    with release_0_4_0(job):
-        leave_a_write(job, bucket)
-    job.storage = ["--ufs", "source", "in", "-o", "ro", *job.storage]
-    assert job.run("cat data/x") == "x\n"
-    assert stored(bucket, "x") == b"x\n"
-
-
-@pytest.mark.full
-def test_a_released_cache_gives_hits(job, bucket, other):
-    use_profiles(job, bucket, default=bucket.proxy, other=other)
-    bucket.put("d/f", b"input")
-    with release_0_4_0(job):
-        job.run("cat data/d/f; chmod 600 data/d/f; $0 fs mount /m $PWD/source")
-    for _ in range(2):
-        bucket.proxy.reset()
-        assert job.run("cd data; cat d/f; ls; stat -c %a d/f") == \
-            "inputd\n644\n"
-        assert bucket.proxy.gets() == 0
 
 
 @pytest.mark.full

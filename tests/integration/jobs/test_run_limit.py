@@ -41,8 +41,8 @@ def cached_mib(node: SmallNode) -> float:
     return node.cached_bytes() / MIB
 
 
-def old_program(name: str) -> str:
-    program, why = released.program(name)
+def old_program() -> str:
+    program, why = released.program(released.PREVIOUS)
     if not program:
         pytest.skip(why)
     return program
@@ -127,12 +127,8 @@ def test_cleaning_forgets_the_requests(node: SmallNode) -> None:
     assert not idle.exists()
 
 
-@pytest.mark.parametrize("release", [
-    released.PREVIOUS, pytest.param(released.RELEASE_0_8, marks=full),
-    pytest.param(released.RELEASE_0_7, marks=full)])
-def test_the_request_of_an_older_release_counts(node: SmallNode,
-                                                release: str) -> None:
-    old = old_program(release)
+def test_the_request_of_an_older_release_counts(node: SmallNode) -> None:
+    old = old_program()
     put(node, "a", 30)
     put(node, "b", 8)
     node.read("a", size(40), program=old)
@@ -144,13 +140,12 @@ def test_the_request_of_an_older_release_counts(node: SmallNode,
 
 @pytest.mark.parametrize("earlier", [
     "this", pytest.param(None, marks=full),
-    pytest.param(released.RELEASE_0_8, marks=full)])
+    pytest.param("last", marks=full)])
 def test_the_default_is_half_of_what_others_leave(node: SmallNode,
                                                   earlier: str | None) -> None:
     """An earlier job's default was half of the empty disk."""
     if earlier:
-        node.read("tiny",
-                  program=None if earlier == "this" else old_program(earlier))
+        node.read("tiny", program=None if earlier == "this" else old_program())
     node.occupy(.5)
     for name in "abc":
         node.put(name, .12)

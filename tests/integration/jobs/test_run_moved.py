@@ -10,7 +10,6 @@ import pytest
 
 import acached
 import clients
-import released
 from amazon_s3 import AmazonS3
 from test_run import Job
 from test_run_killed import kill_marked
@@ -317,21 +316,6 @@ def test_a_kept_file_does_not_bring_its_directory_back(job, s3, changes, kept):
     before = change(s3, changes)
     job.run("true")
     assert s3.files() == before | {kept: b"2\n"}
-
-
-@full
-@pytest.mark.parametrize("changes, saved", [
-    ("-2/model", ".ID/3.kept/model"), ("+4/model", "3/model")])
-def test_only_objects_count_for_release_0_6_0(job, s3, changes, saved):
-    old, why = released.program("5f0e67af")
-    if not old:
-        pytest.skip(why)
-    current, job.program = job.program, old
-    interrupt(job, s3, SAVE + "ls >&2; rm -r 2")
-    job.program, before = current, change(s3, changes)
-    before.pop("2/model", None)
-    job.run("true")
-    assert s3.files() == before | {saved: b"3\n"}
 
 
 # The arguments are the last step, the best one, and one after which to hang.

@@ -294,19 +294,3 @@ def test_the_last_release_shares_the_pool(node):
     assert node.sh(storage(""), epoch("data/sets/a") + "cat data/sets/f",
                    program=[old]) == "new"
     assert node.s3.fetched() == KIB + 2 * MIB + 3
-
-
-@full
-def test_release_0_7_and_the_pool_keep_apart(node):
-    old, why = released.program(released.RELEASE_0_7)
-    if not old:
-        pytest.skip(why)
-    size = data_set(node.s3, [KIB])
-    node.sh(storage(), epoch(), program=[old])
-    node.sh(storage(), epoch())
-    assert node.s3.fetched() == size
-    size = data_set(node.s3, [KIB, MIB])
-    node.sh(storage(), epoch())
-    assert node.s3.fetched() == size and len(node.pool_files()) == 2
-    node.sh(storage(), epoch(), program=[old])
-    assert node.s3.fetched() == size

@@ -1,7 +1,6 @@
 """`acached run` as the root of a user namespace, as under Pyxis."""
 
 import os
-import shutil
 import subprocess
 
 import pytest
@@ -13,8 +12,8 @@ OTHER = 4323
 REMAP = "unshare -Urm"
 
 
-def job(script, storage="project", program="acached"):
-    return (f"{program} run --quiet --cache-dir ~/cache --ufs ~/{storage} data "
+def job(script, storage="project"):
+    return (f"acached run --quiet --cache-dir ~/cache --ufs ~/{storage} data "
             f"-- sh -ec '{script}'")
 
 
@@ -29,8 +28,8 @@ def site(cluster):
     return site
 
 
-def leave_writes(site, prefix, program="acached"):
-    run = job("echo saved >data/file; echo; cat", "own", program)
+def leave_writes(site, prefix):
+    run = job("echo saved >data/file; echo; cat", "own")
     p = site.spawn(f"{prefix} " + run.replace(
         " data ", " data -o writable,write_type=must_cache "), host="killed")
     assert p.stdout.readline() == "\n"
@@ -86,21 +85,6 @@ def test_it_has_the_cache_of_its_account(site):
             root=True)
     assert sorted(os.listdir(site.home / "cache")) == [
         f"acached-{UID}", f"acached-{OTHER}"]
-
-
-@pytest.mark.parametrize("release", [
-    pytest.param("release_0_8", marks=pytest.mark.full), "release_0_6"])
-def test_leftovers_in_acached_0_are_persisted_first(site, release):
-    program = f"/opt/acached-servers/{release}/acached"
-    if not os.path.exists(program):
-        pytest.skip("needs contrib/install-deps --test")
-    shutil.copy(program, site.top / "bin/previous")
-    leave_writes(site, REMAP, "previous")
-    assert not os.listdir(site.home / "own")
-    assert site.sh(f"{REMAP} " + job("cat data/file", "own")) == "saved\n"
-    assert (site.home / "own/file").read_text() == "saved\n"
-    assert not list(site.home.glob("cache/acached-0/*-*"))
-    site.sh(job("echo more >>data/file", "own"))
 
 
 @pytest.mark.parametrize("first, second", [

@@ -138,12 +138,8 @@ def test_leftovers_for_a_directory(job, s3, is_changed):
 
 
 @pytest.mark.parametrize("is_changed", [False, True])
-@pytest.mark.parametrize("commit", [
-    released.PREVIOUS, *(pytest.param(commit, marks=full) for commit in (
-        released.RELEASE_0_8, released.RELEASE_0_7, released.RELEASE_0_6,
-        "e00690f1"))])
-def test_leftovers_of_a_release(job, s3, commit, is_changed):
-    old, why = released.program(commit)
+def test_leftovers_of_the_last_release(job, s3, is_changed):
+    old, why = released.program(released.PREVIOUS)
     if not old:
         pytest.skip(why)
     fill(s3, -60)

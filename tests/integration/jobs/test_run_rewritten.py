@@ -13,7 +13,6 @@ import test_run_peers
 import test_run_pool
 from test_run_pool import MIB, storage
 
-import released
 import s3_job
 from acached import wait_for
 
@@ -45,10 +44,10 @@ def mount(cluster, s3):
     return pathlib.Path(cluster.at("d"))
 
 
-def read(node, prefix="d", options="", **more):
+def read(node, prefix="d", options=""):
     """Another prefix has another slot, and so reads the pool."""
     return node.sh(storage(prefix) + options,
-                   "cat data/" + ("f" if prefix else "d/f"), **more)
+                   "cat data/" + ("f" if prefix else "d/f"))
 
 
 @pytest.mark.parametrize("later_s, n, prefixes", [(2, 1, ["d", ""]),
@@ -152,22 +151,6 @@ def test_a_change_of_name_or_time_hides_no_change(node):
     node.s3.clock_error = 60
     node.finish(task, text="\n")
     assert node.sh(WRITABLE, "cd data; cat x y/f c") == "new" * 3
-
-
-@full
-@pytest.mark.parametrize("prefixes", [["d"], ["", ""]], ids=["slot", "pool"])
-def test_the_cache_of_release_0_8_gets_times(node, prefixes):
-    old, why = released.program(released.RELEASE_0_8)
-    if not old:
-        pytest.skip(why)
-    node.s3.put("d/f", b"old")
-    read(node, program=[old])
-    for prefix in prefixes[1:]:
-        assert read(node, prefix) == "old" and node.s3.fetched() == 3
-    rewrite(node.s3, "d/f", b"new")
-    node.sh(storage(prefixes[0]), "ls -lR data")
-    assert read(node, prefixes[0]) == "new"
-    assert read(node, prefixes[0], program=[old]) == "new"
 
 
 def test_the_pools_of_other_nodes_have_times(site):

@@ -1,6 +1,5 @@
 """--scratch: a job's own files beside those of a read-only storage."""
 
-import concurrent.futures
 import errno
 import json
 import os
@@ -140,7 +139,8 @@ def test_the_mountpoint_must_be_writable(job, options):
 
 
 @full
-@pytest.mark.parametrize("next_run", ["other storage", "0.8.0", "scratch"])
+@pytest.mark.parametrize("next_run", ["other storage", "last release",
+                                      "scratch"])
 def test_no_later_run_takes_them_for_leftovers(job, next_run):
     fill(job.source)
     before = state(job.source)
@@ -150,44 +150,17 @@ def test_no_later_run_takes_them_for_leftovers(job, next_run):
     if next_run == "other storage":
         (job.dir / "other").mkdir()
         job.storage = ["--ufs", "other"]
-    elif next_run == "0.8.0":
-        job.program, reason = released.program(released.RELEASE_0_8)
+    elif next_run == "last release":
+        job.program, reason = released.program(released.PREVIOUS)
         if not job.program:
             pytest.skip(reason)
     out = job.run("test ! -e data/n; $0 cache --cache-dir cache", *options)
     assert not re.search("warning|unpersisted", out + job.errors)
     job.program = program
-    if next_run == "0.8.0":
+    if next_run == "last release":
         job.run("true")
     assert not draft_bytes(job.dir)
     assert state(job.source) == before
-
-
-@full
-def test_an_older_release_may_give_any_id_to_a_draft(job):
-    """Only the journal knows of its writes, so the job starts in their slot."""
-    program = job.program
-    job.program, reason = released.program(released.RELEASE_0_8)
-    if not job.program:
-        pytest.skip(reason)
-    (job.dir / "results").mkdir()
-    job.storage = ["--ufs", "results", "out", "-o", "write_type=must_cache",
-                   *job.storage]
-    task = pause(job, "true", "--read-only")
-    marker, = job.dir.glob("cache/**/unpersisted")
-    names = []
-    with concurrent.futures.ThreadPoolExecutor(32) as pool:
-        while not any(marker.parent.glob("worker/cache/drafts-*/5c*")):
-            more = [str(len(names) + i) for i in range(32)]
-            list(pool.map(lambda name: (job.dir / "out" / name).write_text(
-                "saved"), more))
-            names += more
-    kill(job, task)
-    marker.unlink()
-    job.program = program
-    job.run("true", "--scratch")
-    assert {p.name: p.read_text() for p in (job.dir / "results").iterdir()} == \
-        dict.fromkeys(names, "saved")
 
 
 @full

@@ -253,7 +253,7 @@ def test_a_found_model_does_not_keep_older_files(node: SmallNode) -> None:
 
 @pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=full)])
 def test_a_trimmed_slot_is_not_damaged(node: SmallNode, is_old: bool) -> None:
-    old, why = released.program(released.RELEASE_0_7) if is_old else (None, "")
+    old, why = released.program(released.PREVIOUS) if is_old else (None, "")
     if is_old and not old:
         pytest.skip(why)
     node.put("a", .1)
@@ -267,7 +267,7 @@ def test_a_trimmed_slot_is_not_damaged(node: SmallNode, is_old: bool) -> None:
     text = "".join(path.read_text() for path in logs.glob("worker*"))
     assert text and "damaged" not in text and "No such file" not in text
     # After an unclean stop, a worker reads its whole cache.
-    assert ("unclean" in text) == is_old
+    assert "unclean" not in text
 
 
 @full

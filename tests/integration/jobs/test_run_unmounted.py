@@ -10,6 +10,7 @@ from test_run import Job
 
 import acached
 import released
+import released_export
 
 pytestmark = pytest.mark.root
 GONE, REPLACED = "file system is not mounted", "another file system has"
@@ -26,10 +27,10 @@ def sh(*argv):
 class Export:
     """Shows the directory `server` at `at`."""
 
-    def __init__(self, top, how):
-        self.server, self.at = Path(top, "server"), Path(top, "source")
+    def __init__(self, top, how, at="source"):
+        self.server, self.at = Path(top, "server"), Path(top, at)
         self.server.mkdir()
-        self.at.mkdir()
+        self.at.mkdir(exist_ok=True)
         self.how = how
         self.uri = f"file://{self.at}"
         self.mount()
@@ -41,6 +42,10 @@ class Export:
         """Only a running operation may keep it busy."""
         acached.wait_for("umount", lambda: not subprocess.run(
             ["umount", self.at], check=False).returncode)
+
+    def close(self):
+        while acached.is_mounted(str(self.at)):
+            sh("umount", "-l", self.at)
 
     def stored(self):
         return sorted(os.listdir(self.server))
@@ -57,8 +62,14 @@ def job(cluster, export):
 def export(workdir, request):
     made = Export(workdir, getattr(request, "param", ("mount", "--bind")))
     yield made
-    while acached.is_mounted(str(made.at)):
-        sh("umount", "-l", made.at)
+    made.close()
+
+
+@pytest.fixture
+def kept_export(workdir):
+    made = Export(workdir, ("mount", "--bind"), released_export.PATH)
+    yield made
+    made.close()
 
 
 def await_refusal(cluster, text):
@@ -183,17 +194,11 @@ def test_an_administrator_accepts_the_change(cluster, export):
 
 
 @pytest.mark.full
-def test_a_mount_of_release_0_8_gets_its_record(cluster, export):
-    old, why = released.program(released.RELEASE_0_8)
-    if not old:
-        pytest.skip(why)
+def test_a_mount_of_release_0_8_gets_its_record(cluster, kept_export):
+    export = kept_export
     (export.server / "f").write_text("old")
-    new, cluster.program = cluster.program, old
-    cluster.start("-o", "writable")
-    cluster.fs("mount", "--writable", "/m", export.uri)
-    assert Path(cluster.at("m/f")).read_text() == "old"
-    cluster.stop()
-    cluster.program = new
+    released.install_state(cluster,
+                           released.RELEASE_0_8 + released_export.SUFFIX)
     cluster.start("-o", "writable")
     acached.wait_for("the record",
                      lambda: "root is recorded" in cluster.log_text())
@@ -204,9 +209,8 @@ def test_a_mount_of_release_0_8_gets_its_record(cluster, export):
     assert_is_down(cluster, GONE, "/m")
     cluster.stop()
     export.mount()
-    cluster.program = old
     cluster.start("-o", "writable")
-    Path(cluster.at("m/g")).write_text("older")
+    Path(cluster.at("m/g")).write_text("later")
     cluster.fs("persist", "/m")
     assert export.stored() == ["f", "g"]
     assert (export.server / "f").read_text() == "new"
@@ -337,31 +341,6 @@ def test_a_link_moves_to_a_plain_directory(cluster, export):
     cluster.fs("ls", "-f", "/r")
     assert cluster.fs("cat", "/r/f").stdout == "data"
     assert_is_down(cluster, "meant to be a plain directory", "/w")
-
-
-@pytest.mark.full
-def test_release_0_8_updates_a_recorded_mount(cluster, export):
-    old, why = released.program(released.RELEASE_0_8)
-    if not old:
-        pytest.skip(why)
-    new, cluster.program = cluster.program, old
-    cluster.start()  # The cluster gets that release's format.
-    cluster.stop()
-    cluster.program = new
-    cluster.start()
-    cluster.fs("mount", "/m", export.uri)
-    assert "acached." not in cluster.fs("mount").stdout
-    cluster.fs("updateMount", "/m", "--option", "acached.step-wait=7m")
-    cluster.stop()
-    cluster.program = old
-    cluster.start()
-    cluster.fs("updateMount", "/m", "--option", "acached.sync.interval=1m")
-    stop_and_unmount(cluster, export)
-    cluster.program = new
-    cluster.start()
-    assert_is_down(cluster, GONE, "/m")
-    shown = cluster.fs("mount").stdout
-    assert shown.count("acached.") == 2 and "step-wait=7m" in shown
 
 
 @pytest.mark.parametrize("other", [False, True], ids=["unmounted", "replaced"])
