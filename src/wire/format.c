@@ -14,7 +14,6 @@ static const char *const features_0_10[] = {
 static const struct format_step steps[] = {
 	{ .format = FORMAT_0_3,
 	  .record = JOURNAL_upgrade,
-	  .automatic = true,
 	  .old_release = "0.2.0" },
 	{ .format = FORMAT_0_4,
 	  .record = JOURNAL_finalize,

@@ -27,11 +27,9 @@ enum {
 struct format_step {
 	uint32_t format;
 	/* The record that takes this step.  Older masters stop at it.  All
-	 * later types of record need the format too. */
+	 * later types of record need the format too.  A record that needs it is
+	 * refused until the step is taken. */
 	enum journal_type record;
-	/* Whether a record that needs the format takes the step by itself.
-	 * Otherwise it is refused until an administrator has finalized. */
-	bool automatic;
 	const char *old_release; /* the last one that cannot read the format */
 	/* The features that wait for an administrator.  Ends with NULL. */
 	const char *const *features;

@@ -4,7 +4,8 @@
  *
  * That is the newest one, as in a real new cluster.  A test about replaying old
  * records or about an upgrade begins with the oldest format instead, and raises
- * it as far as it needs.  No test lets a leader serve below FORMAT_0_9.
+ * it as far as it needs.  A simulated leader migrates it to FORMAT_0_9 before
+ * it serves.
  */
 #pragma once
 

@@ -2,7 +2,6 @@
 
 #include "core/namespace/format.h"
 
-#include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/persist/written.h"
 
 uint32_t namespace_format(const struct namespace *ns)
@@ -25,21 +24,4 @@ bool namespace_began_with_0_4(const struct namespace *ns)
 {
 	return namespace_has_format(ns, FORMAT_0_4) &&
 	       writing_of(ns)->upgraded.first_format >= FORMAT_0_4;
-}
-
-bool namespace_would_begin_writes(const struct namespace *ns,
-				  const struct journal_record *r)
-{
-	const struct mount *m;
-
-	if (r->type != JOURNAL_mount ||
-	    !options_take_writes(&r->mount.options) ||
-	    persist_ops_totals(ns).made)
-		return false;
-	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
-		m = at_ref(ns, ref);
-		if (m->writable)
-			return false;
-	}
-	return true;
 }

@@ -21,9 +21,3 @@ bool namespace_began_upgraded(const struct namespace *ns);
 
 /* Returns true if the cluster was created with FORMAT_0_4 or a later one. */
 bool namespace_began_with_0_4(const struct namespace *ns);
-
-/* Returns true if the record adds the first writable mount to a cluster that
- * has never written to a storage.  Such a cluster starts writing in
- * FORMAT_0_3. */
-bool namespace_would_begin_writes(const struct namespace *ns,
-				  const struct journal_record *r);

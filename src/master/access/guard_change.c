@@ -20,14 +20,14 @@
 
 /* ---- parts of requests and replies ---- */
 
-/* The clients of one writer keep common ORIGIN_WRITER_BITS.  Older formats did
- * not do that, and a retry must get the id of its first attempt. */
+/* The clients of one writer keep common ORIGIN_WRITER_BITS.  A leader below
+ * FORMAT_0_6 did not do that, and a retry must get the id of its first attempt,
+ * which may have come before the migration. */
 static uint64_t change_private_client(struct guarded *g, struct origin origin)
 {
 	const uint64_t id = guard_private_id(g, GUARD_ID_CHANGE, origin.client);
 
-	if (!id || !namespace_has_format(g->ns, FORMAT_0_6) ||
-	    namespace_has_applied(g->ns, id, origin.sequence) ||
+	if (!id || namespace_has_applied(g->ns, id, origin.sequence) ||
 	    namespace_may_have_applied(g->ns, id, origin.sequence))
 		return id;
 	return (id & ~ORIGIN_WRITER_BITS) |

@@ -3,9 +3,9 @@
  * be named after a failover or a restart.
  *
  * The journal has only the workers' ids.  Each master learns the names from
- * registrations and block reports, and keeps them in a file of its own, which
- * release 0.2.0 ignores.  They are used only in messages, so it does no harm if
- * the file is missing.  Runs on the master's loop.
+ * registrations and block reports, and keeps them in a file of its own.  They
+ * are used only in messages, so it does no harm if the file is missing.  Runs
+ * on the master's loop.
  */
 #pragma once
 

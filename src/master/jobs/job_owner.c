@@ -20,13 +20,6 @@ struct job_owner {
 	char bytes[];
 };
 
-struct held_owner {
-	struct list link;
-	uint64_t job;
-	size_t len;
-	char bytes[];
-};
-
 void job_owner_encode(const struct principal *p, msgpack_sbuffer *out)
 {
 	msgpack_packer packer;
@@ -36,60 +29,10 @@ void job_owner_encode(const struct principal *p, msgpack_sbuffer *out)
 		principal_encode(p, &packer);
 }
 
-/* Checks the next held owner in turn, and frees it if its job is forgotten. */
-static void job_owners_prune(struct jobs *j)
-{
-	struct list *l = list_pop_front(&j->held_owners);
-	struct held_owner *h = list_entry(l, struct held_owner, link);
-	struct job_info info;
-
-	if (namespace_next_job(journal_namespace(j->o.journal), h->job - 1,
-			       &info) == 0 &&
-	    info.id == h->job)
-		list_push_back(&j->held_owners, l);
-	else
-		free(h);
-}
-
-void job_owner_hold(struct jobs *j, uint64_t job, schema_bytes owner)
-{
-	struct held_owner *h;
-
-	if (j->stopping)
-		return;
-	for (int i = 0; i < 2 && !list_empty(&j->held_owners); i++)
-		job_owners_prune(j);
-	h = mem_alloc(sizeof(*h) + owner.len);
-	h->job = job;
-	h->len = owner.len;
-	memcpy(h->bytes, owner.ptr, owner.len);
-	list_push_back(&j->held_owners, &h->link);
-}
-
-void job_owners_release(struct jobs *j)
-{
-	struct list *l;
-
-	while ((l = list_pop_front(&j->held_owners)))
-		free(list_entry(l, struct held_owner, link));
-}
-
-static schema_bytes job_owner_bytes(const struct jobs *j, uint64_t job)
-{
-	const struct held_owner *h;
-
-	for (struct list *l = j->held_owners.next; l != &j->held_owners;
-	     l = l->next) {
-		h = list_entry(l, struct held_owner, link);
-		if (h->job == job)
-			return (schema_bytes){ h->bytes, h->len };
-	}
-	return namespace_job_owner(journal_namespace(j->o.journal), job);
-}
-
 static struct job_owner *job_owner_decode(const struct jobs *j, uint64_t job)
 {
-	const schema_bytes stored = job_owner_bytes(j, job);
+	const schema_bytes stored =
+		namespace_job_owner(journal_namespace(j->o.journal), job);
 	struct job_owner *o;
 
 	if (!stored.len)

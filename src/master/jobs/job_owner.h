@@ -5,9 +5,8 @@
  * administrators have no owner.  Nor have those of a worker's token, whose
  * principal is kept only for job_owner_is_revoked().
  *
- * The format of release 0.2.0 has no room for the owner.  Until an upgrade is
- * finalized, only the leader holds it.  The next leader finishes the job as an
- * administrator's, which its owner no longer sees.
+ * A job that was submitted below FORMAT_0_3 has no owner in the journal, and is
+ * finished as an administrator's.
  */
 #pragma once
 
@@ -18,11 +17,6 @@ struct job_owner;
 
 /* Writes the `owner` of a job's record: nothing for an administrator. */
 void job_owner_encode(const struct principal *p, msgpack_sbuffer *out);
-
-/* Keeps the encoded owner of a job whose record has none, until
- * job_owners_release(). */
-void job_owner_hold(struct jobs *j, uint64_t job, schema_bytes owner);
-void job_owners_release(struct jobs *j);
 
 /* Returns NULL if the job has no owner. */
 struct job_owner *job_owner_load(const struct jobs *j, uint64_t job);

@@ -285,7 +285,6 @@ void jobs_init(struct jobs *j, const struct jobs_options *o)
 	*j = (struct jobs){ .o = *o };
 	list_init(&j->running);
 	list_init(&j->claims);
-	list_init(&j->held_owners);
 }
 
 void jobs_stop(struct jobs *j)
@@ -293,7 +292,6 @@ void jobs_stop(struct jobs *j)
 	struct list *link;
 
 	j->stopping = true;
-	job_owners_release(j);
 	for (link = j->running.next; link != &j->running; link = link->next)
 		job_schedule(list_entry(link, struct running_job, link));
 }

@@ -38,8 +38,7 @@ struct job_found {
 struct jobs {
 	struct jobs_options o;
 	struct list running;
-	struct list claims;      /* see admission.h */
-	struct list held_owners; /* see job_owner.h */
+	struct list claims; /* see admission.h */
 	unsigned n_running;
 	bool stopping;
 	struct job_found found[JOBS_FOUND]; /* of the last ones, by id */

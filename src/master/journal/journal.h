@@ -46,7 +46,7 @@ struct journal_options {
 	/* What a new cluster gets. */
 	uint8_t uuid[16];
 	uint64_t block_size;
-	bool newest_format; /* else that of release 0.2.0 */
+	bool newest_format; /* of a new cluster; false only in tests */
 
 	void *owner; /* of these, and wall_ms's argument: */
 	/* 0, in each term in which this member leads: what others have led to
@@ -176,16 +176,12 @@ struct namespace *journal_namespace(struct journal *j);
 struct journal_req {
 	/* `res` is valid during the call, like what it points to.  A code that
 	 * is the journal's own: -ESHUTDOWN, ERR_NOT_LEADER, -EAGAIN (too much
-	 * is waiting), -EOPNOTSUPP (a master is too old for it),
-	 * ERR_NOT_FINALIZED. */
+	 * is waiting), ERR_NOT_FINALIZED, and -EOPNOTSUPP (a master is too old
+	 * for the format to which the record would finalize). */
 	void (*done)(struct journal_req *req,
 		     const struct namespace_result *res);
 	struct list link;
 };
-
-/* Whether every submitted record has been applied.  A record that the leader
- * submits now is then applied to the namespace as it is. */
-bool journal_is_drained(const struct journal *j);
 
 /* Encodes the record at once; the stamp's time is set here. */
 void journal_submit(struct journal *j, struct journal_record *record,

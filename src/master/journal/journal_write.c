@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
-#include "core/namespace/links/links.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
@@ -108,11 +107,6 @@ unsigned journal_waiting(const struct journal *j)
 		       ? 0
 		       : list_entry(j->batches.next, struct batch, link)
 				 ->entry.n;
-}
-
-bool journal_is_drained(const struct journal *j)
-{
-	return !j->flying && !j->applying && list_empty(&j->batches);
 }
 
 /* Its commands, as group_commit.h counts them: a full entry has enough. */
@@ -230,26 +224,23 @@ static void add_record(struct journal *j, struct journal_record *record,
 		loop_timer_stop(&j->retry); /* it waits for no more */
 }
 
-static void on_barrier(struct journal_req *req,
-		       const struct namespace_result *res ATTR_UNUSED)
+static void on_first_step(struct journal_req *req,
+			  const struct namespace_result *res ATTR_UNUSED)
 {
 	free(req);
 }
 
-static void add_barrier(struct journal *j, struct journal_record record)
+/* Gives a new cluster the newest format, before its first record. */
+static void add_first_step(struct journal *j)
 {
+	static const char reason[] = "the cluster is new";
+	struct journal_record step =
+		format_step_record(format_last_step(FORMAT_NEWEST),
+				   (schema_str){ reason, sizeof(reason) - 1 });
 	struct journal_req *req = mem_alloc(sizeof(*req));
 
-	req->done = on_barrier;
-	add_record(j, &record, req);
-}
-
-/* Raises the format before the record `cause`. */
-static void add_format_step(struct journal *j, uint32_t format,
-			    const struct journal_record *cause)
-{
-	add_barrier(j, format_step_record(format_last_step(format),
-					  format_reason(cause)));
+	req->done = on_first_step;
+	add_record(j, &step, req);
 }
 
 static bool needs_finalizing(const struct journal *j,
@@ -258,42 +249,12 @@ static bool needs_finalizing(const struct journal *j,
 	const struct format_step *step = format_missing_step(
 		namespace_format(j->ns), journal_record_needs(r));
 
-	return step && !step->automatic && r->type != step->record;
-}
-
-static bool would_abort_0_3(const struct journal *j,
-			    const struct journal_record *r)
-{
-	return r->type == JOURNAL_remove &&
-	       !namespace_has_format(j->ns, FORMAT_0_4) &&
-	       !namespace_has_applied(j->ns, r->stamp.client,
-				      r->stamp.sequence) &&
-	       namespace_removes_overlong_link(j->ns, &r->remove);
+	return step && r->type != step->record;
 }
 
 static bool all_know(const struct journal *j, enum journal_type type)
 {
 	return !j->o.all_know || j->o.all_know(j->o.owner, type);
-}
-
-/* An old master that is down now would ignore the new fields of a record of an
- * old type.  So a record of a type that it does not know, at which it stops,
- * comes before the first of those. */
-static void add_barrier_for(struct journal *j, const struct journal_record *r)
-{
-	const enum journal_type needs = journal_record_needs(r);
-	struct namespace_totals totals;
-
-	if (needs == r->type || namespace_has_format(j->ns, FORMAT_0_3))
-		return;
-	namespace_totals(j->ns, &totals);
-	if (needs >= JOURNAL_upgrade ||
-	    (namespace_would_begin_writes(j->ns, r) &&
-	     all_know(j, JOURNAL_upgrade)))
-		add_format_step(j, FORMAT_0_3, r);
-	else if (!totals.written)
-		add_barrier(j,
-			    (struct journal_record){ .type = JOURNAL_settle });
 }
 
 void journal_submit(struct journal *j, struct journal_record *record,
@@ -315,18 +276,13 @@ void journal_submit(struct journal *j, struct journal_record *record,
 		refuse(j, req, ERR_NOT_FINALIZED);
 		return;
 	}
-	if (would_abort_0_3(j, record)) {
-		refuse(j, req, -ENAMETOOLONG);
-		return;
-	}
 	if (!all_know(j, journal_record_needs(record))) {
 		refuse(j, req, -EOPNOTSUPP);
 		return;
 	}
 	/* Both go into one entry, so a crash cannot separate them. */
 	if (record->type == JOURNAL_cluster && j->o.newest_format)
-		add_format_step(j, FORMAT_NEWEST, record);
-	add_barrier_for(j, record);
+		add_first_step(j);
 	add_record(j, record, req);
 	journal_post_flush(j);
 }

@@ -523,8 +523,8 @@ static void backup_judge(struct leftovers *l, struct mounts *mounts,
 			 "renames and removals are dropped, and files go "
 			 "to " KEPT_PATTERN);
 		backup_set_aside(l, mounts);
-	} else if (c->all.failure.code &&
-		   refusals_guard_mount(l->backup, m->id)) {
+	} else if (c->all.failure.code) {
+		refusals_guard_mount(l->backup, m->id);
 		log_warn("cannot compare the backup with its storage",
 			 "uri=%.*s error=\"%s\" effect=\"%s\"", (int)m->uri.len,
 			 m->uri.ptr, c->all.failure.msg,

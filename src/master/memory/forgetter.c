@@ -23,7 +23,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "master/memory/datasets.h"
 #include "runtime/report/metrics.h"
 
@@ -326,12 +325,10 @@ static void forgetter_on_timer(struct timer *t)
 		forgetter_schedule(f, PAUSE_MS);
 }
 
-/* The record would finalize an upgrade, which only an operator may do. */
 static void forgetter_wake(struct forgetter *f)
 {
 	if (f->state == FORGETTER_RESTING &&
-	    has_reached(f, MEMORY_FORGET_FILES) &&
-	    namespace_has_format(tree(f), FORMAT_0_3))
+	    has_reached(f, MEMORY_FORGET_FILES))
 		forgetter_schedule(f, 0);
 }
 

@@ -9,7 +9,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/known_dirs.h"
@@ -327,7 +326,7 @@ static void learn_some(struct listing *g)
 	r.learn.found.n = n;
 	r.learn.first = g->delivered && !g->known && !from;
 	r.learn.last = g->listed && !g->known;
-	if (r.learn.last && !p->n && namespace_has_format(tree(g), FORMAT_0_5))
+	if (r.learn.last && !p->n)
 		r.learn.marker_ns = p->marker_ns;
 	/* An empty one in the middle says nothing. */
 	if (n || r.learn.first || r.learn.last)

@@ -7,7 +7,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/known_dirs.h"
@@ -327,12 +326,10 @@ static void on_stat_forgotten(struct journal_req *req,
 		 res->code ? res->code : -ENOENT);
 }
 
-/* The time of the directory that was found, if the journal can have it. */
+/* The time of the directory that was found, or 0. */
 static uint64_t stat_sampled_ns(const struct stat_op *s)
 {
-	return s->search.sample && namespace_has_format(tree(s->l), FORMAT_0_7)
-		       ? s->search.sample->time_ns
-		       : 0;
+	return s->search.sample ? s->search.sample->time_ns : 0;
 }
 
 /* Whether the sample would change the time of the known directory. */

@@ -20,11 +20,6 @@ enum { PERIOD_MS = 12000 };
 /* Freeing this much in a period counts as progress, whatever the target. */
 enum { PROGRESS_BYTES = 16 << 20 };
 
-static bool can_forget(const struct memory_limit *m)
-{
-	return namespace_has_format(journal_namespace(m->journal), FORMAT_0_3);
-}
-
 void memory_limit_init(struct memory_limit *m, struct loop *loop,
 		       struct journal *journal, uint64_t bytes,
 		       uint64_t ceiling)
@@ -72,10 +67,8 @@ static bool target_may_rise(const struct memory_limit *m)
 
 static uint64_t mark_bytes(const struct memory_limit *m, enum memory_mark mark)
 {
-	const bool may_rise = target_may_rise(m) && can_forget(m);
-
-	return (mark == MEMORY_NO_LISTINGS && !may_rise ? m->bytes
-							: m->target) /
+	return (mark == MEMORY_NO_LISTINGS && !target_may_rise(m) ? m->bytes
+								  : m->target) /
 	       100 * mark;
 }
 
@@ -88,14 +81,13 @@ void memory_limit_update(struct memory_limit *m, bool forgotten)
 {
 	const uint64_t used = memory_limit_used(m);
 
-	if (forgotten || !m->was_high || !m->could_forget)
+	if (forgotten || !m->was_high)
 		m->relieved_ms = loop_now_ms(m->loop);
 	if (forgotten)
 		m->forgetting_until_ms = loop_now_ms(m->loop) + FORGETTING_MS;
 	if (forgotten)
 		m->period.freed += excess(m->last_used, used);
 	m->last_used = used;
-	m->could_forget = can_forget(m);
 	m->was_high = used >= m->bytes / 100 * MEMORY_NO_LISTINGS;
 	metric_set(METRIC_namespace_bytes, used);
 	metric_set(METRIC_namespace_limit_bytes, m->bytes);
@@ -137,16 +129,11 @@ void memory_limit_review_target(struct memory_limit *m)
 bool memory_limit_is_exhausted(const struct memory_limit *m)
 {
 	return m->was_high &&
-	       (!can_forget(m) ||
-		loop_now_ms(m->loop) - m->relieved_ms >= MEMORY_PATIENCE_MS);
+	       loop_now_ms(m->loop) - m->relieved_ms >= MEMORY_PATIENCE_MS;
 }
 
 static const char *refusal_cause(const struct memory_limit *m)
 {
-	if (!can_forget(m))
-		return "cannot forget entries until the upgrade is finalized: "
-		       "run `acached admin upgrade finalize`, or raise "
-		       "master.memory-limit";
 	if (m->lacks_reports)
 		return "cannot forget entries while a worker that may cache "
 		       "them is absent: start the worker, run `acached admin "

@@ -58,7 +58,7 @@ struct memory_limit {
 	 * because entries were forgotten. */
 	uint64_t relieved_ms;
 	uint64_t forgetting_until_ms;
-	bool was_high, could_forget;
+	bool was_high;
 };
 
 /*

@@ -22,7 +22,6 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/route.h"
 #include "master/metadata/listing.h"
 
@@ -401,8 +400,6 @@ bool moving_request(struct loader *l, uint64_t dir, schema_bytes name,
 	struct moving_op *op =
 		map_get(&l->moving.ops, negative_hash(dir, name.ptr, name.len));
 
-	if (!namespace_has_format(tree(l), FORMAT_0_3))
-		return false;
 	if (op && (op->dir != dir || op->len != name.len ||
 		   memcmp(op->name, name.ptr, name.len) != 0))
 		return false; /* another request has the same hash */

@@ -11,7 +11,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/listing.h"
@@ -303,8 +302,7 @@ bool outage_allows_writing(struct loader *l, const struct inode_view *dir,
 {
 	const struct namespace *ns = journal_namespace(l->o.journal);
 
-	if (!dir->mount || !(dir->flags & ATTR_WRITABLE) ||
-	    !namespace_has_format(ns, FORMAT_0_3))
+	if (!dir->mount || !(dir->flags & ATTR_WRITABLE))
 		return false;
 	if (type == WRITE_INHERITED)
 		type = write_type_of(ns, dir);

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "core/namespace/tree/dir_time.h"
 #include "master/metadata/dir_sample.h"
 #include "master/metadata/listing.h"
@@ -110,9 +109,7 @@ static void settling_on_sampled(void *owner)
 static void settling_sample(struct settling *s)
 {
 	assert(s->sampling == WAY_UNTRIED);
-	if (namespace_has_format(tree(s), FORMAT_0_7))
-		s->sample = dir_sample_start(s->l, s->dir, "",
-					     settling_on_sampled, s);
+	s->sample = dir_sample_start(s->l, s->dir, "", settling_on_sampled, s);
 	s->l->n_stats += s->sample != NULL;
 	s->sampling = s->sample ? WAY_RUNNING : WAY_ENDED;
 }

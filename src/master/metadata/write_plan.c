@@ -62,6 +62,6 @@ struct write_plan write_plan_of(const struct namespace *ns,
 		.wanted = durable == DURABLE_AUTO ? AUTO_REPLICAS : 0,
 		.staged = v->staged,
 		.quota = quota_left(ns, v),
-		.upgraded = namespace_has_format(ns, FORMAT_0_3),
+		.upgraded = true,
 	};
 }

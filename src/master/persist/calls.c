@@ -30,7 +30,6 @@
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/conditions/seen.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/tags.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
@@ -262,7 +261,6 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 	    (s->kind == PERSIST_OP_ATTRS ||
 	     (s->kind == PERSIST_OP_PUT &&
 	      end.result == PERSIST_OP_ABANDONED)) &&
-	    namespace_has_format(ns, FORMAT_0_3) &&
 	    persist_ops_get(ns, s->number, &v) &&
 	    !persist_ops_condition(ns, &v, &condition, &tag_op)) {
 		end.mode = acl_limited_mode(v.mode);

@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/recovery_plan.h"
 #include "runtime/report/metrics.h"
@@ -369,8 +368,7 @@ void recoveries_update(struct persister *p)
 	if (!list_empty(&all->queue)) {
 		recovery_continue(
 			list_entry(all->queue.next, struct recovery, link));
-	} else if (faulty &&
-		   namespace_has_format(persister_tree(p), FORMAT_0_4)) {
+	} else if (faulty) {
 		persister_wake_at(p, now_ms + POLL_MS);
 		if (now_ms < all->next_ms || !p->o.workers->n_live)
 			return;

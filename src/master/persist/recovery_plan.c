@@ -20,7 +20,6 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/dropped.h"
 #include "core/namespace/security/subjects.h"
 #include "core/namespace/tree/subtree.h"
@@ -655,8 +654,7 @@ static void add_returning(struct recovery_plan *plan,
 {
 	struct persist_op_view op;
 
-	if (!s->hold.change || op_is_claimed(s) || !op_view(s, &op) ||
-	    !namespace_has_format(persister_tree(plan->p), FORMAT_0_6))
+	if (!s->hold.change || op_is_claimed(s) || !op_view(s, &op))
 		return;
 	for (size_t len = s->hold.change->unit_len; len && len <= op.path.len;
 	     len++)
@@ -750,7 +748,7 @@ static void add_reports(struct recovery_plan *plan)
 {
 	if (!plan->automatic)
 		add_acknowledgements(plan);
-	else if (namespace_has_format(persister_tree(plan->p), FORMAT_0_5))
+	else
 		for (size_t i = 0; i < plan->lost.n; i++)
 			add_step(plan, RECOVER_LOG, plan->lost.at[i]);
 }

@@ -19,7 +19,6 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/format.h"
 #include "core/namespace/links/links.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/step_changes.h"
@@ -482,10 +481,8 @@ static bool name_exists(const struct steps *all,
  * not begun to appear. */
 static bool step_pins(struct step *s, const struct persist_op_view *op)
 {
-	const bool has_begun =
-		s->is_atomic &&
-		(s->state == STEP_PUBLISHING || s->is_inherited) &&
-		namespace_has_format(steps_tree(s->all), FORMAT_0_5);
+	const bool has_begun = s->is_atomic &&
+			       (s->state == STEP_PUBLISHING || s->is_inherited);
 
 	if (s->is_spoilt)
 		return false;

@@ -14,7 +14,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "master/metadata/precheck.h"
 #include "master/persist/step_changes.h"
 #include "master/persist/stranded.h"
@@ -36,8 +35,7 @@ void change_note(struct step_change *c)
 {
 	struct steps *all = c->step->all;
 
-	if (c->kind == KIND_TOMBSTONE ||
-	    !namespace_has_format(steps_tree(all), FORMAT_0_4))
+	if (c->kind == KIND_TOMBSTONE)
 		return;
 	list_remove(&c->note_link);
 	list_push_back(&all->unnoted, &c->note_link);
@@ -153,10 +151,8 @@ void change_note_at_once(const struct step_change *c)
 {
 	const struct persist_note note = note_of(c);
 
-	if (namespace_has_format(steps_tree(c->step->all), FORMAT_0_6))
-		record_submit(c->step->all,
-			      (struct persist_record){ .notes = { &note, 1 } },
-			      false);
+	record_submit(c->step->all,
+		      (struct persist_record){ .notes = { &note, 1 } }, false);
 }
 
 void step_note_removals_at_once(const struct step *s)
@@ -189,32 +185,21 @@ static void claims_submit(struct steps *all, const struct number_list *inos,
 	}
 }
 
-/* The previous format can only record that an operation is orphaned. */
 static void notes_submit(struct steps *all)
 {
-	const bool takes_notes =
-		namespace_has_format(steps_tree(all), FORMAT_0_5);
 	struct persist_note *notes = mem_array(PERSIST_BATCH, sizeof(*notes));
-	uint64_t orphaned[PERSIST_BATCH];
-	struct persist_record r = { .notes.at = notes,
-				    .orphaned.at = orphaned };
+	size_t n = 0, bytes = 0;
 	struct list *link;
 
-	for (size_t n = 0, bytes = 0;
-	     n < PERSIST_BATCH && bytes < RECORD_BYTES &&
-	     (link = list_pop_front(&all->unnoted));
-	     n++) {
+	while (n < PERSIST_BATCH && bytes < RECORD_BYTES &&
+	       (link = list_pop_front(&all->unnoted))) {
 		notes[n] = note_of(
 			list_entry(link, struct step_change, note_link));
 		list_push_back(&all->noting, link);
-		bytes += notes[n].receipt.len;
-		if (takes_notes)
-			r.notes.n++;
-		else if (notes[n].of_op && (notes[n].flags & NOTE_ORPHANED))
-			orphaned[r.orphaned.n++] = notes[n].id;
+		bytes += notes[n++].receipt.len;
 	}
-	if (r.notes.n || r.orphaned.n)
-		record_submit(all, r, true);
+	record_submit(all, (struct persist_record){ .notes = { notes, n } },
+		      true);
 	free(notes);
 }
 
@@ -252,27 +237,6 @@ static void collect_below(const struct step *s, uint64_t top,
 	}
 }
 
-/* Without staging, a directory that may replace another is safer if it is
- * stored under its old name first.  That is done for one save at a time. */
-static bool must_store_first(const struct steps *all,
-			     const struct inode_view *dir)
-{
-	const struct step_node *parent = node_of_dir(all, dir->parent);
-	char path[PERSIST_PATH];
-	const ssize_t len = namespace_ufs_path(steps_tree(all), dir->id, path,
-					       sizeof(path));
-
-	if (!parent || len < 0 ||
-	    namespace_has_format(steps_tree(all), FORMAT_0_5) ||
-	    order_has_below(&all->p->order, dir->mount,
-			    (schema_bytes){ path, (size_t)len }))
-		return false;
-	FOR_EACH (struct step_mark, m, &parent->followers, follower_link)
-		if (m->step->state == STEP_OPEN && m->step->destroys)
-			return true;
-	return false;
-}
-
 /* A put that is claimed after the rename could only follow the move.  The
  * directory would then appear without that file. */
 void persister_before_rename(struct persister *p, const struct rename_record *r)
@@ -284,8 +248,7 @@ void persister_before_rename(struct persister *p, const struct rename_record *r)
 	if (p->stopped ||
 	    precheck_follow(persister_tree(p), &r->from, &v, NULL) ||
 	    !(n = node_of_dir(p->steps, v.id)) ||
-	    !(persist_ops_may_be_stored(persister_tree(p), v.id) ||
-	      must_store_first(p->steps, &v)))
+	    !persist_ops_may_be_stored(persister_tree(p), v.id))
 		return;
 	for (unsigned i = MARKS_STRANDED; i-- > 0;)
 		FOR_EACH (struct step_mark, m, &n->marks[i], node_link)

@@ -18,7 +18,6 @@
  */
 
 #include "core/namespace/conditions/conflicts.h"
-#include "core/namespace/format.h"
 #include "master/persist/step_changes.h"
 #include "master/persist/step_order.h"
 #include "master/persist/trees.h"
@@ -216,8 +215,7 @@ void step_choose_staging(struct step *s)
 				(c->makes_way && c->kind == KIND_REMOVAL);
 	s->must_stage = true;
 	s->is_staged = false;
-	if (!namespace_has_format(steps_tree(s->all), FORMAT_0_5) ||
-	    (s->is_single && !step_earlier(s, NULL, NULL)))
+	if (s->is_single && !step_earlier(s, NULL, NULL))
 		return;
 	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
 		if ((!s->is_atomic && c->wave == WAVE_DATA) ||

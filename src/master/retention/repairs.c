@@ -14,7 +14,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/workers/draft_targets.h"
 
@@ -609,8 +608,7 @@ static void on_op_scan(struct timer *t)
 static void schedule_op_scan(struct repairs *all, uint64_t delay_ms)
 {
 	all->op_scan_again = all->op_cursor != 0;
-	if (!all->stopped && list_empty(&all->op_scan.link) &&
-	    namespace_has_format(tree(all), FORMAT_0_4))
+	if (!all->stopped && list_empty(&all->op_scan.link))
 		loop_timer_start(loop_of(all), &all->op_scan, delay_ms,
 				 on_op_scan);
 }

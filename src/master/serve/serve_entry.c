@@ -20,7 +20,6 @@
 #include "base/mem.h"
 #include "core/namespace/changes/scratch.h"
 #include "core/namespace/conditions/conflicts.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/security/access_change.h"
 #include "master/jobs/copy_mark.h"
@@ -30,8 +29,6 @@
 #include "master/serve/serve.h"
 
 enum { RETRY_MS = 50, RETRY_LIMIT_MS = 30000, SETTLING_MS = 5000 };
-enum { DRAIN_RETRY_MS = 2, DRAIN_LIMIT_MS = 10000 };
-enum { FORMAT_WRITING = 4 }; /* the first one with writes and ACLs */
 
 /* The values from which the reply is built. */
 struct entry_outcome {
@@ -93,11 +90,7 @@ static const char *refusal_text(const struct entry_op *op, int code)
 		return "too many changes are waiting to be persisted: `acached "
 		       "fs persist` shows why";
 	case -EOPNOTSUPP:
-		return op->record.type == JOURNAL_set_xattr
-			       ? "the attribute is not supported on this path, "
-				 "or a master is too old for it"
-			       : "a master is too old for this operation: "
-				 "upgrade all masters first";
+		return "the attribute is not supported on this path";
 	case ERR_CHANGED:
 		return "another writer has changed the file";
 	default:
@@ -357,38 +350,6 @@ static void on_committed(struct journal_req *req,
 	on_changed(req, res);
 }
 
-/* The stamp's `expected` needs the newest format, and an ordinary account must
- * not finalize an upgrade.  Until then, such a record is submitted without it,
- * when no other record can be applied first.  Returns true if it was put off or
- * has failed. */
-static bool awaits_drained_journal(struct entry_op *op)
-{
-	struct term *t = op->term;
-	struct journal_stamp *stamp = &op->record.stamp;
-
-	if (!stamp->expected.n || namespace_has_format(tree(t), FORMAT_0_3))
-		return false;
-	stamp->expected.n = 0;
-	if (t->state != TERM_SERVES) {
-		rpc_fail_err(op->call, -ESHUTDOWN, NULL);
-	} else if (journal_is_drained(t->o.journal)) {
-		return false;
-	} else if (loop_now_ms(t->o.loop) - op->arrived_ms < DRAIN_LIMIT_MS) {
-		loop_timer_start(t->o.loop, &op->again, DRAIN_RETRY_MS,
-				 on_retry);
-		return true;
-	} else {
-		rpc_fail(op->call, -EBUSY,
-			 "the master is busy with other changes, and until the "
-			 "upgrade is finalized it cannot apply a change "
-			 "without the cluster key at the same time: use a "
-			 "mountpoint, or ask an administrator to run `acached "
-			 "admin upgrade finalize`");
-	}
-	free(op);
-	return true;
-}
-
 /* If the command has been applied before, fetches its result from the journal.
  * That is not authorized again, so it must not be applied if the result is
  * forgotten meanwhile. */
@@ -401,9 +362,8 @@ static bool submit_if_repeated(struct entry_op *op)
 		return false;
 	if (op->restricted)
 		stamp->expected = expected_never();
-	if (!awaits_drained_journal(op))
-		journal_submit(op->term->o.journal, &op->record, &op->journal,
-			       on_changed);
+	journal_submit(op->term->o.journal, &op->record, &op->journal,
+		       on_changed);
 	return true;
 }
 
@@ -447,24 +407,6 @@ static bool has_memory(struct entry_op *op)
 	return false;
 }
 
-/* A record with a umask raises the format to FORMAT_WRITING.  Older formats
- * have no default ACLs, so the leader applies the umask itself.  They do not
- * inherit groups either, so the record keeps its umask in a set-group-ID
- * directory. */
-static void create_apply_umask(const struct namespace *ns,
-			       struct create_record *r)
-{
-	struct inode_view dir;
-
-	if (namespace_has_format(ns, FORMAT_WRITING) || r->writing ||
-	    !(S_ISDIR(r->mode) || S_ISREG(r->mode)) ||
-	    (precheck_follow(ns, &r->at, &dir, NULL) == -ENOENT &&
-	     (dir.mode & S_ISGID)))
-		return;
-	r->mode &= ~(r->umask & 0777);
-	r->umask = 0;
-}
-
 static void on_precheck(struct precheck *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, precheck);
@@ -484,7 +426,7 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 		loop_timer_start(t->o.loop, &op->again, RETRY_MS, on_retry);
 		return;
 	}
-	if (!has_memory(op) || awaits_drained_journal(op))
+	if (!has_memory(op))
 		return;
 	if (r->type == JOURNAL_commit &&
 	    !workers_begin_commit(&t->workers, &r->commit.staged,
@@ -503,7 +445,6 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 		r->create.unchecked = g->unchecked;
 		/* The caller's type was only for the precheck. */
 		r->create.type = WRITE_INHERITED;
-		create_apply_umask(tree(t), &r->create);
 	}
 	if (r->type == JOURNAL_rename) {
 		r->rename.unchecked = g->unchecked;
@@ -587,10 +528,7 @@ void serve_create(void *role, struct rpc_call *call, const void *request)
 		.type = JOURNAL_create,
 		.create = { req->at, req->mode, req->uid, req->gid,
 			    req->parents, req->target, req->writing, req->umask,
-			    req->type,
-			    .exclusive = req->exclusive &&
-					 namespace_has_format(tree(role),
-							      FORMAT_0_3) },
+			    req->type, .exclusive = req->exclusive },
 	};
 
 	change(role, call, req->origin, req->session, &r);
@@ -602,8 +540,7 @@ static bool is_awaited(const struct term *t, const struct rename_request *req)
 	struct inode_view v;
 	int rv;
 
-	if (!req->confirms || !(req->keep || req->only) ||
-	    !(req->only || namespace_has_format(tree(t), FORMAT_0_3)))
+	if (!req->confirms || !(req->keep || req->only))
 		return false;
 	rv = precheck_follow(tree(t), &req->to, &v, NULL);
 	if ((rv && rv != -ENOENT) || !v.mount)
@@ -695,13 +632,12 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 	struct journal_record r = {
 		.type = JOURNAL_commit,
 		.commit = { req->ino, req->base, req->staged, req->length,
-			    req->mtime_ns, req->type, req->spilled },
+			    req->mtime_ns, req->type, req->spilled,
+			    .flags = req->flags },
 	};
 	struct term *t = role;
 	struct inode_view base;
 
-	if (namespace_has_format(tree(t), FORMAT_0_3))
-		r.commit.flags = req->flags;
 	if ((req->flags & COMMIT_KEEPS_TIME) &&
 	    !namespace_get(tree(t), req->base, &base) &&
 	    base.mtime_ns != req->mtime_ns) {

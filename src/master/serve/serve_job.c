@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/cluster/job_list.h"
-#include "core/namespace/format.h"
 #include "core/namespace/policy/rules.h"
 #include "master/jobs/admission.h"
 #include "master/jobs/job_owner.h"
@@ -26,7 +25,6 @@ struct submit_op {
 	struct term *term;
 	struct rpc_call *call;
 	struct journal_req journal;
-	msgpack_sbuffer owner;
 	struct job_claim claim; /* until the job has its own */
 	bool is_list;
 };
@@ -35,7 +33,6 @@ static void on_submitted(struct journal_req *journal,
 			 const struct namespace_result *res)
 {
 	struct submit_op *op = container_of(journal, struct submit_op, journal);
-	const schema_bytes owner = { op->owner.data, op->owner.size };
 	struct jobs *jobs = &op->term->jobs;
 
 	list_remove(&op->claim.link);
@@ -48,9 +45,6 @@ static void on_submitted(struct journal_req *journal,
 		rpc_fail(op->call, res->code, "cannot start the job: %s",
 			 err_text(res->code));
 	} else {
-		if (owner.len && !res->repeated &&
-		    !namespace_job_owner(tree(op->term), res->id).len)
-			job_owner_hold(jobs, res->id, owner);
 		jobs_start(jobs, res->id, op->claim.client);
 		if (op->is_list)
 			rpc_reply(op->call,
@@ -59,7 +53,6 @@ static void on_submitted(struct journal_req *journal,
 			rpc_reply(op->call,
 				  &(struct submit_job_reply){ res->id });
 	}
-	msgpack_sbuffer_destroy(&op->owner);
 	free(op);
 }
 
@@ -114,6 +107,7 @@ static void submit(struct term *t, struct rpc_call *call,
 {
 	struct journal_record r = { .type = JOURNAL_job };
 	struct submit_op *op = mem_alloc(sizeof(*op));
+	msgpack_sbuffer owner = { 0 };
 	struct err err;
 
 	op->claim.client = job_client_of_peer(rpc_call_peer(call));
@@ -140,10 +134,10 @@ static void submit(struct term *t, struct rpc_call *call,
 	r.job.load = req->load;
 	r.job.list_parts = list.parts;
 	r.job.list_paths = list.paths;
-	job_owner_encode(rpc_call_principal(call), &op->owner);
-	if (namespace_has_format(tree(t), FORMAT_0_3))
-		r.job.owner = (schema_bytes){ op->owner.data, op->owner.size };
+	job_owner_encode(rpc_call_principal(call), &owner);
+	r.job.owner = (schema_bytes){ owner.data, owner.size };
 	journal_submit(t->o.journal, &r, &op->journal, on_submitted);
+	msgpack_sbuffer_destroy(&owner);
 }
 
 void serve_submit_job(void *role, struct rpc_call *call, const void *request)
@@ -152,8 +146,7 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 		submit(role, call, request, (struct list_size){ 0 });
 }
 
-static int check_list(const struct term *t,
-		      const struct submit_job_request *req, struct err *err)
+static int check_list(const struct submit_job_request *req, struct err *err)
 {
 	const struct list_size *list = &req->list;
 
@@ -167,10 +160,6 @@ static int check_list(const struct term *t,
 			"the list needs more than %u MiB in the masters; "
 			"split it",
 			(unsigned)(PATH_LIST_COST_MAX >> 20));
-	if (!namespace_has_format(tree(t), FORMAT_0_3))
-		return err_set(err, -EOPNOTSUPP,
-			       "a long list needs the new journal format; run "
-			       "`acached admin upgrade finalize`");
 	return 0;
 }
 
@@ -182,7 +171,7 @@ void serve_submit_list(void *role, struct rpc_call *call, const void *request)
 
 	if (wait_for_reports(role, call, request, serve_submit_list))
 		return;
-	if (check_list(role, req, &err))
+	if (check_list(req, &err))
 		rpc_fail_err(call, err.code, &err);
 	else
 		submit(role, call, req, req->list);
@@ -240,7 +229,6 @@ void serve_add_job_paths(void *role, struct rpc_call *call, const void *request)
 	struct term *t = role;
 	struct err err;
 
-	/* Even a refused record would finalize an upgrade. */
 	if (!namespace_job_parts(tree(t), req->id)) {
 		answer_without_list(t, call, req->id);
 		return;

@@ -139,9 +139,6 @@ static const char *mount_error_text(int code)
 		return NOT_PERSISTED_TEXT;
 	case -EROFS:
 		return "the path has scratch files: remove them first";
-	case -EOPNOTSUPP:
-		return "a master is too old for this operation: upgrade all "
-		       "masters first";
 	default:
 		return err_text(code);
 	}

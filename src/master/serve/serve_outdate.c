@@ -17,7 +17,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/server_times.h"
 #include "master/metadata/listing.h"
@@ -143,10 +142,9 @@ static void outdate_on_looked_up(struct loader_wait *w, int code,
 	const struct outdate_op *op = item->op;
 	struct inode_view v;
 
-	if (namespace_has_format(tree(op), FORMAT_0_6) &&
-	    ((code && code != -ENOENT) ||
-	     (op->req->written && !namespace_get(tree(op), item->id, &v) &&
-	      !S_ISDIR(v.mode))))
+	if ((code && code != -ENOENT) ||
+	    (op->req->written && !namespace_get(tree(op), item->id, &v) &&
+	     !S_ISDIR(v.mode)))
 		outdate_mark(item);
 	else
 		outdate_ascend(item, code);
@@ -159,8 +157,7 @@ static bool outdate_prefers_lookup(const struct outdate_op *op,
 
 	return map_get(&l->listings, at->dir.id) ||
 	       loader_is_late(l, at->dir.id) ||
-	       (!op->req->written && at->dir.flags & ATTR_WRITABLE) ||
-	       !namespace_has_format(tree(op), FORMAT_0_6);
+	       (!op->req->written && at->dir.flags & ATTR_WRITABLE);
 }
 
 static void outdate_step(struct timer *t)

@@ -64,10 +64,6 @@ static void on_rule_set(struct journal_req *journal,
 		rpc_fail(op->call, res->code,
 			 "too many paths have a policy: set it on a common "
 			 "parent directory");
-	else if (res->code == -EOPNOTSUPP)
-		rpc_fail(op->call, res->code,
-			 "a master is too old for this operation: upgrade "
-			 "all masters first");
 	else if (res->code)
 		rpc_fail(op->call, res->code, "%s", err_text(res->code));
 	/* If this is a retry, the path may have been removed meanwhile. */

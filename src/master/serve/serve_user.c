@@ -51,10 +51,6 @@ static void refuse(const struct user_op *op, int code)
 	else if (code == -EKEYEXPIRED)
 		rpc_fail(op->call, code,
 			 "the token has expired, or was cancelled");
-	else if (code == -EOPNOTSUPP)
-		rpc_fail(op->call, code,
-			 "a master is too old to support users: upgrade all "
-			 "masters");
 	else
 		rpc_fail(op->call, code, "%s", err_text(code));
 }

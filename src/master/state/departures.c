@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/cluster/worker_ids.h"
-#include "core/namespace/format.h"
 #include "master/state/term.h"
 
 #define LOG_MODULE "master"
@@ -84,8 +83,7 @@ static void departure_check(void *term, uint32_t id, bool decommissioned)
 			k->forgotten = true;
 		log_info("worker forgotten", "worker=%" PRIu32, id);
 	}
-	if (d->forgotten &&
-	    namespace_has_format(journal_namespace(t->o.journal), FORMAT_0_4))
+	if (d->forgotten)
 		departure_record(t, id);
 }
 

@@ -4,7 +4,6 @@
  * A worker that stopped cleanly is forgotten when it is no longer expected back
  * (workers/epochs.c), and any other after `forget_workers_ms`.  A forgotten
  * worker is left out of reports and of the health verdict until it registers.
- * Before the upgrade is finalized, that lasts only for this term.
  *
  * Runs on the master's loop.
  */

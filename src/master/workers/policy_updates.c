@@ -2,8 +2,7 @@
  * Queues policy updates for each worker, and sends them with the call `heed`.
  *
  * A rename between directories with different policies changes the policy
- * version.  The format of 0.2.0 cannot record that, so until `admin upgrade
- * finalize` a cluster that writes has no version.
+ * version.
  */
 
 #include "master/workers/policy_updates.h"
@@ -307,7 +306,7 @@ void policy_updater_registered(struct policy_updater *u, uint32_t worker,
 {
 	struct worker_updates *w = map_get(&u->by_worker, worker);
 	const bool is_current = version &&
-				version == namespace_rules_version(tree(u)) &&
+				version == namespace_ruled_ms(tree(u)) &&
 				!changed_recently(u);
 
 	if (!w) {
@@ -379,7 +378,7 @@ uint64_t policy_updater_version(const struct policy_updater *u, uint32_t worker)
 	if (!w || has_updates(w) || w->sent || w->report == REPORT_OUTDATED ||
 	    !subtree_queue_is_empty(&u->changed) || changed_recently(u))
 		return 0;
-	return namespace_rules_version(tree(u));
+	return namespace_ruled_ms(tree(u));
 }
 
 /* ---- lifecycle ---- */

@@ -12,40 +12,6 @@
 #include "core/namespace/policy/rules.h"
 #include "lib/tree.h"
 
-/* An operator mounts a storage again to change its options. */
-static void a_remount_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
-{
-	const struct mount_option writable = {
-		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
-		.value = { "true", 4 },
-	};
-	struct journal_record mount = {
-		.type = JOURNAL_mount,
-		.mount = { .path = { "/w", 2 },
-			   .uri = { "s3://w", 6 },
-			   .options = { &writable, 1 } },
-	};
-	struct journal_record remove = { .type = JOURNAL_remove,
-					 .remove.at.path = { "f", 1 } };
-	struct journal_record unmount = {
-		.type = JOURNAL_unmount,
-		.unmount = { .path = { "/w", 2 }, .force = true },
-	};
-	struct tree t;
-
-	tree_open(&t, TREE_ARENA);
-	assert_true(namespace_would_begin_writes(t.ns, &mount));
-	tree_apply(&t, &mount, 0);
-	assert_false(namespace_would_begin_writes(t.ns, &mount));
-	tree_learn(&t, "/w", true, true, 0, "f=v1");
-	remove.remove.at.dir = tree_id(&t, "/w");
-	tree_apply(&t, &remove, 0);
-	tree_apply(&t, &unmount, 0);
-	assert_false(namespace_would_begin_writes(t.ns, &mount));
-	assert_false(namespace_has_format(t.ns, FORMAT_0_3));
-	tree_close(&t);
-}
-
 /* A move job removes its sources by version.  Release 0.2.0 applies the same
  * record as a plain delete, and its workers cannot check a condition. */
 static void a_delete_is_conditional_only_after_the_upgrade(
@@ -124,13 +90,11 @@ static void policies_have_a_version_only_after_the_upgrade(
 		t.now_ms++;
 		tree_apply(&t, &move, 0);
 		assert_int_equal(namespace_ruled_ms(t.ns) != before, upgraded);
-		assert_int_equal(namespace_rules_version(t.ns) != 0, upgraded);
 		tree_close(&t);
 	}
 }
 
 TEST_MAIN(TEST_OLD_WITH(policies_have_a_version_only_after_the_upgrade, NULL,
 			NULL),
-	  TEST_OLD_WITH(a_remount_does_not_finalize_an_upgrade, NULL, NULL),
 	  TEST_OLD_WITH(a_delete_is_conditional_only_after_the_upgrade, NULL,
 			NULL))

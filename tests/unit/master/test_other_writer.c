@@ -166,7 +166,6 @@ static void a_removal_from_before_the_upgrade_is_no_conflict(void **state)
 
 	for (unsigned tree = 0; tree < 2; tree++) {
 		start_variant(state, tree);
-		finalize(FORMAT_0_9);
 		store_old_files();
 		write_file("other", 1, 10, BOTH); /* It holds the removal. */
 		take_away(tree ? "d" : "d/f", REMOVE_ALL);

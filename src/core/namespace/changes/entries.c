@@ -242,15 +242,6 @@ static int may_remove(const struct namespace *ns, const struct remove_record *r,
 	return rv ? rv : links_may_unlink(ns, slot, r->cache_only);
 }
 
-bool namespace_removes_overlong_link(const struct namespace *ns,
-				     const struct remove_record *r)
-{
-	struct target t;
-
-	return r->what == REMOVE_ALL && !target_find(ns, &r->at, &t) &&
-	       may_remove(ns, r, t.slot) == -ENAMETOOLONG;
-}
-
 /* Returns true if no pending operation will change the file's stored
  * version. */
 static bool has_final_version(const struct namespace *ns, uint32_t slot)

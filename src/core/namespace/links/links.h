@@ -24,11 +24,6 @@
 int namespace_next_link(const struct namespace *ns, uint64_t id,
 			struct inode_view *out) MUST_CHECK;
 
-/* Returns true if the removal would fail because a linked file in its tree has
- * too long a path.  Release 0.3.0 aborts when it applies such a record. */
-bool namespace_removes_overlong_link(const struct namespace *ns,
-				     const struct remove_record *r);
-
 /* Returns true if the operation is a put of a non-empty file without a
  * draft. */
 bool persist_op_needs_source(const struct persist_op_view *op);

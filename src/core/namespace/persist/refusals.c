@@ -349,14 +349,13 @@ static void protect_leftovers(struct namespace *ns, const struct persist_op *s,
 	}
 }
 
-bool refusals_guard_mount(struct namespace *ns, uint32_t mount)
+void refusals_guard_mount(struct namespace *ns, uint32_t mount)
 {
 	struct persist_op_view op = { 0 };
 	struct backlog_view b;
 	uint32_t slot;
 
-	if (!namespace_has_format(ns, FORMAT_0_4))
-		return false;
+	assert(namespace_has_format(ns, FORMAT_0_9));
 	while (persist_ops_next(ns, op.number, &op)) {
 		struct persist_op *s = persist_op_find(ns, op.number);
 
@@ -371,7 +370,6 @@ bool refusals_guard_mount(struct namespace *ns, uint32_t mount)
 			    !is_dir(ns, slot) && mount_of(ns, slot) &&
 			    mount_of(ns, slot)->id == mount)
 				own_of(ns, slot)->flags |= OWN_SHADOWS;
-	return true;
 }
 
 void refusals_mark_restored(struct namespace *ns)

@@ -69,8 +69,8 @@ bool refusals_hide_name(const struct namespace *ns, uint64_t dir,
 			schema_bytes name);
 
 /* Guards all pending changes of a mount.  Only for a namespace that is in no
- * journal yet.  Returns false, and does nothing, before FORMAT_0_4. */
-bool refusals_guard_mount(struct namespace *ns, uint32_t mount);
+ * journal yet.  It must have been migrated. */
+void refusals_guard_mount(struct namespace *ns, uint32_t mount);
 /* Marks all pending changes as *restored* from a backup.  There must be some.
  * This too is only for a namespace that is in no journal yet. */
 void refusals_mark_restored(struct namespace *ns);

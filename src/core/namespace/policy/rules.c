@@ -136,14 +136,6 @@ uint64_t namespace_ruled_ms(const struct namespace *ns)
 	return ns->image->ruled_ms;
 }
 
-/* Without `writing`, no rename can move a file of a storage. */
-uint64_t namespace_rules_version(const struct namespace *ns)
-{
-	return namespace_has_format(ns, FORMAT_0_3) || !ns->image->writing
-		       ? ns->image->ruled_ms
-		       : 0;
-}
-
 int namespace_ruled_by(const struct namespace *ns, uint64_t id,
 		       uint64_t by[RULE_KINDS])
 {

@@ -21,11 +21,9 @@
 int namespace_rules(const struct namespace *ns, uint64_t id,
 		    struct rules *out) MUST_CHECK;
 
-/* Returns when a policy last changed, in ms since 1970, or 0 if never. */
+/* Returns when a policy last changed, in ms since 1970, or 0 if never.  A
+ * rename between directories with different policies counts as a change. */
 uint64_t namespace_ruled_ms(const struct namespace *ns);
-/* Returns that time if it also covers renames between directories with
- * different policies, or else 0.  The format of 0.2.0 does not record them. */
-uint64_t namespace_rules_version(const struct namespace *ns);
 
 /* A path on which a policy is set directly. */
 struct ruled_path {

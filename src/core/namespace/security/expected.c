@@ -1,9 +1,4 @@
-/*
- * Computes and compares what a record's paths lead to (expected.h).
- *
- * Until an upgrade is finalized, the stamp has no list of entries, and the
- * record waits until no other one is on its way.
- */
+/* Computes and compares what a record's paths lead to (expected.h). */
 
 #include "core/namespace/security/expected.h"
 
