@@ -17,6 +17,7 @@ dist_imagesdoc_DATA += %D%/images/speed.svg
 
 guidesdocdir = $(docdir)/guides
 dist_guidesdoc_DATA = %D%/guides/access-paths.md
+dist_guidesdoc_DATA += %D%/guides/alluxio.md
 dist_guidesdoc_DATA += %D%/guides/concepts.md
 dist_guidesdoc_DATA += %D%/guides/job-cache.md
 dist_guidesdoc_DATA += %D%/guides/kubernetes-volumes.md

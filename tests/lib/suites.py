@@ -45,6 +45,7 @@ BASIC_MODULES = (
 # The suite ci has every test that guarantees.md names.  It also has these
 # modules, except for their failover tests, which cannot run side by side.
 CI_MODULES = (
+    "alluxio/test_tour.py",
     "jobs/test_run*.py",
     "metadata/test_missing_names.py",
     "metadata/test_opening_by_path.py",
