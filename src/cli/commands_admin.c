@@ -163,7 +163,8 @@ static const struct cli_flag key_flags[] = {
 
 static const struct cli_flag tls_flags[] = {
 	{ 'f', "force", NULL,
-	  "with require, cut off connected processes of old releases" },
+	  "with require, make a leader of 0.9.0 cut off processes without "
+	  "TLS" },
 	{ 0 },
 };
 
@@ -470,18 +471,12 @@ const struct cli_command cli_admin_commands[] = {
 	  "0 on success or if nothing was running, 1 on failure, 2 on a usage "
 	  "error.",
 	  stop_flags, 0, 1, cmd_stop },
-	{ "admin", "tls", "[status|require|allow-old]",
-	  "show or change whether TLS is required",
-	  "Processes of this release always use TLS between them. Those of "
-	  "releases 0.1.0 and 0.2.0 connect in clear text, with the cluster "
-	  "key, until you require TLS.\n"
-	  "status (the default) shows the setting, and lists the old processes "
-	  "that are connected to the leader.\n"
-	  "require refuses old processes from now on. It fails while one is "
-	  "connected, unless you give --force. It also finalizes an upgrade, "
-	  "so you can no longer roll back to 0.2.0.\n"
-	  "allow-old admits them again. It fails unless all tokens with --path "
-	  "or --read-only are revoked.",
+	{ "admin", "tls", "[status|require]", "show that TLS is required",
+	  "Processes always use TLS between them, and refuse those without "
+	  "it. You do not need this command; it is kept for scripts.\n"
+	  "status (the default) shows that TLS is required.\n"
+	  "require also makes a leader of release 0.9.0 require it, before an "
+	  "upgrade or after a rollback.",
 	  NULL, tls_flags, 0, 1, cmd_tls },
 	{ "admin", "token", "[list|create|revoke] [ID]",
 	  "manage the tokens with which hosts join",
@@ -489,9 +484,7 @@ const struct cli_command cli_admin_commands[] = {
 	  "only with the token's rights. It contains the masters' addresses.\n"
 	  "list (the default) lists the tokens, without their secrets.\n"
 	  "create prints a new token, which is shown only once. It needs "
-	  "--role. --path and --read-only need `acached admin tls require` "
-	  "first. The first token finalizes an upgrade, so you can no longer "
-	  "roll back to 0.2.0.\n"
+	  "--role.\n"
 	  "revoke revokes the token with that ID or name, and all identities "
 	  "that have joined with it. Their connections end within 5 seconds. "
 	  "It cannot be undone.",

@@ -78,7 +78,6 @@ libcli_a_SOURCES += %D%/doctor/host.c
 libcli_a_SOURCES += %D%/doctor/misses.c
 libcli_a_SOURCES += %D%/doctor/passthrough.c
 libcli_a_SOURCES += %D%/doctor/storage.c
-libcli_a_SOURCES += %D%/doctor/tls.c
 libcli_a_SOURCES += %D%/doctor/unmounted.c
 libcli_a_SOURCES += %D%/doctor/upgrade.c
 libcli_a_SOURCES += %D%/fs/cmd_acl.c

@@ -254,7 +254,6 @@ libmaster_a_SOURCES += %D%/serve/serve_scan.c
 libmaster_a_SOURCES += %D%/serve/serve_space.c
 libmaster_a_SOURCES += %D%/serve/serve_spill.c
 libmaster_a_SOURCES += %D%/serve/serve_statistics.c
-libmaster_a_SOURCES += %D%/serve/serve_tls.c
 libmaster_a_SOURCES += %D%/serve/serve_tokens.c
 libmaster_a_SOURCES += %D%/serve/serve_upgrade.c
 libmaster_a_SOURCES += %D%/serve/serve_user.c

@@ -36,7 +36,7 @@ static void send_answer(struct rpc_call *call, struct out *o)
 	if (call->cancelled) {
 		out_drop(o, s->server->loop);
 	} else {
-		if (peer->lz4 && !peer->local) /* else it only costs time */
+		if (!peer->local) /* else it only costs time */
 			out_compress(o);
 		if (call->method)
 			metric_add_for(METRIC_call_bytes_sent,

@@ -2,9 +2,8 @@
  * The two ends of a connection, as its handshake establishes them.
  *
  * Each end states its protocol version, its role and the cluster's id.  Over
- * TCP, loopback included, both authenticate by TLS.  A peer of an old release
- * proves the cluster key instead, unless TLS is required.  On a unix socket,
- * our own uid and root are trusted by SO_PEERCRED; other users authenticate.
+ * TCP, loopback included, both authenticate by TLS.  On a unix socket, our own
+ * uid and root are trusted by SO_PEERCRED; other users authenticate.
  */
 #pragma once
 
@@ -36,9 +35,10 @@ struct rpc_identity {
 	 * connection of that client says the number back. */
 	uint64_t session;
 	/* Tells this master or worker from the others at any address, and is
-	 * the same after a restart.  0: unknown, as in release 0.2.0. */
+	 * the same after a restart.  0: unknown. */
 	uint64_t node;
-	/* For TLS (security/credential.h).  NULL: only the key is proved. */
+	/* For TLS (security/credential.h).  If it is NULL, only connections
+	 * that need no authentication succeed. */
 	struct credential *credential;
 	/* A server sends the payloads of its replies outside TLS. */
 	bool clear_payloads;
@@ -56,10 +56,8 @@ static inline bool rpc_identity_keys(const struct rpc_identity *me,
 struct rpc_peer {
 	/* RPC_MASTER or RPC_WORKER only if its principal is entitled to it. */
 	enum rpc_role role;
-	bool old;                          /* runs a release without TLS */
 	bool local;                        /* a unix socket */
 	bool has_key;                      /* is an administrator */
-	bool lz4;                          /* replies to it may be compressed */
 	uint32_t uid;                      /* of a local peer */
 	uint8_t cluster[16];               /* all zero: it did not say */
 	uint32_t lanes;                    /* as in its identity */

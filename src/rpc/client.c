@@ -297,8 +297,6 @@ static int check_server_role(const struct rpc_client *c,
 					: "server");
 }
 
-/* A master of release 0.2.0 does not say which one it is, and rejects the calls
- * that are meant for another itself.  A worker would serve them. */
 static int on_hello(void *owner, const struct rpc_peer *peer, struct err *err)
 {
 	const struct rpc_client *c = ((struct rpc_lane *)owner)->client;
@@ -309,8 +307,7 @@ static int on_hello(void *owner, const struct rpc_peer *peer, struct err *err)
 		return err_set(err, -ENXIO, "a %s has this address, not a %s",
 			       rpc_role_name(peer->role),
 			       rpc_role_name(c->expected_role));
-	if (c->expected_node && peer->node != c->expected_node &&
-	    (peer->node || !wants_master))
+	if (c->expected_node && peer->node != c->expected_node)
 		return err_set(err, -ENXIO, "another %s has this address",
 			       rpc_role_name(c->expected_role));
 	return peer->principal ? check_server_role(c, peer, err) : 0;

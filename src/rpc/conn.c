@@ -507,7 +507,7 @@ void conn_init(struct conn *c, struct loop *loop, struct connection *connection,
 		.buf = mem_resize(NULL, HELLO_SIZE, 1),
 		.size = HELLO_SIZE,
 	};
-	if (loop->transport->ops->start_tls)
+	if (!loop->transport->ops->trusts_all)
 		c->credential = me->credential;
 	c->peer.local = peer ? peer->local : strncmp(address, "unix:", 5) == 0;
 	c->peer.uid = peer ? peer->uid : 0;

@@ -64,8 +64,7 @@ struct conn_ops {
 
 enum conn_phase {
 	CONN_HELLO,     /* the other's hello is awaited */
-	CONN_PROOF,     /* ... and now its proof */
-	CONN_TLS,       /* or, instead of a proof, the TLS handshake */
+	CONN_TLS,       /* the TLS handshake */
 	CONN_TLS_HELLO, /* ... and then its hello inside TLS */
 	CONN_REFUSING,  /* the refusal of a wrong key is being delayed */
 	CONN_READY,
@@ -98,8 +97,6 @@ struct conn {
 	struct credential_peer
 		*verified;   /* NULL unless TLS has authenticated it */
 	uint64_t generation; /* of the credential, when the peer was checked */
-	uint64_t
-		proved_key; /* the id of the key in a proof without TLS, or 0 */
 	bool clear_payloads; /* the server's payloads come outside TLS */
 
 	uint8_t *buf; /* start..end: came, and is not yet used */
@@ -114,10 +111,6 @@ struct conn {
 
 	struct call_slots *slots; /* or NULL */
 	bool slots_requested;
-
-	/* Both hellos, as they travelled, until they are proved. */
-	uint8_t hello[2][CONN_HELLO_MAX];
-	size_t hello_len[2];
 };
 
 /* Takes a fresh connection over: `peer`, if accepted, else NULL and `address`

@@ -15,10 +15,6 @@
 /* How often an established connection looks for a change of the credential. */
 #define RECHECK_MS 1000
 
-#define TLS_REQUIRED                                                        \
-	"this cluster requires TLS, which the %s's release lacks: upgrade " \
-	"it, or run: acached admin tls allow-old"
-
 const char *rpc_role_name(enum rpc_role role)
 {
 	static const char *const names[] = {
@@ -53,13 +49,6 @@ static bool is_known(const uint8_t cluster[16])
 	return memcmp(cluster, none, sizeof(none)) != 0;
 }
 
-/* A process with neither a key nor a credential claims TLS too.  It relies on
- * its uid, and must not be taken for an old release. */
-static bool claims_tls(const struct rpc_identity *me)
-{
-	return me->credential || !me->key;
-}
-
 static size_t encode_hello(const struct rpc_identity *me, const uint8_t *nonce,
 			   bool prove, bool local, uint8_t *out)
 {
@@ -74,7 +63,7 @@ static size_t encode_hello(const struct rpc_identity *me, const uint8_t *nonce,
 		.lanes = me->lanes,
 		.session = me->session,
 		.node = me->node,
-		.tls = claims_tls(me),
+		.tls = true,
 		.clear_payloads = me->clear_payloads,
 		.own_rights = me->credential && !me->key,
 		.psk = me->credential && credential_is_psk(me->credential),
@@ -96,18 +85,18 @@ size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
 
 void handshake_send_hello(struct conn *c, bool prove)
 {
-	uint8_t nonce[CONN_NONCE_LEN], *said = c->hello[c->server];
+	uint8_t nonce[CONN_NONCE_LEN], said[CONN_HELLO_MAX];
 	msgpack_packer body;
 	struct out *o = conn_begin(c, FRAME_HELLO, 0, 0, &body);
 	struct rpc_identity me = *c->me;
+	size_t len;
 
 	me.credential = c->credential;
 	if (c->server)
 		me.session = c->session;
 	secret_random(nonce, sizeof(nonce));
-	c->hello_len[c->server] =
-		encode_hello(&me, nonce, prove, c->peer.local, said);
-	body.callback(body.data, (char *)said, c->hello_len[c->server]);
+	len = encode_hello(&me, nonce, prove, c->peer.local, said);
+	body.callback(body.data, (char *)said, len);
 	conn_finish(c, o);
 }
 
@@ -141,6 +130,11 @@ static int check(const struct rpc_identity *me, const struct hello *h,
 	if (h->nonce.len != CONN_NONCE_LEN ||
 	    (h->cluster.len != 0 && h->cluster.len != 16))
 		return err_set(err, -EPROTO, "invalid handshake message");
+	if (!h->tls)
+		return err_set(err, -EACCES,
+			       "the %s runs release 0.2.0 or older, which has "
+			       "no TLS: upgrade it to 0.9.0 or later",
+			       rpc_role_name((enum rpc_role)h->role));
 	if (h->cluster.len && is_known(me->cluster) &&
 	    memcmp(h->cluster.ptr, me->cluster, 16) != 0)
 		return err_set(
@@ -178,7 +172,6 @@ static int take_hello(struct conn *c, const struct hello *h, struct err *err)
 		rv = check(c->me, h, err);
 	if (rv)
 		return rv;
-	peer->lz4 = h->lz4;
 	peer->lanes = h->lanes;
 	peer->session = h->session;
 	memset(peer->cluster, 0, 16);
@@ -213,16 +206,6 @@ void handshake_refuse(struct conn *c, int code, const char *reason)
 
 /* ---- established connections ---- */
 
-static int check_old_peer(const struct conn *c, struct err *err)
-{
-	if (c->peer.old && credential_requires_tls(c->credential))
-		return err_set(err, -EACCES, TLS_REQUIRED,
-			       rpc_role_name(c->peer.role));
-	if (c->proved_key && !credential_has_key(c->credential, c->proved_key))
-		return err_set(err, -EACCES, "its cluster key was retired");
-	return 0;
-}
-
 static void on_recheck(struct timer *t);
 
 /* All connections of a loop share one wake-up. */
@@ -245,9 +228,7 @@ static void on_recheck(struct timer *t)
 	int rv = 0;
 
 	if (generation != c->generation)
-		rv = c->verified ? credential_recheck_peer(credential,
-							   c->verified, &err)
-				 : check_old_peer(c, &err);
+		rv = credential_recheck_peer(credential, c->verified, &err);
 	c->generation = generation;
 	if (!rv) {
 		schedule_recheck(c);
@@ -271,66 +252,39 @@ void handshake_finish(struct conn *c, const struct principal *principal)
 	if (c->me->joined && !is_known(c->me->joined))
 		memcpy(c->me->joined, c->peer.cluster, 16);
 	loop_timer_stop(&c->timer);
-	if (c->verified || c->peer.old)
+	if (c->verified)
 		schedule_recheck(c);
 	c->ops->ready(c->owner);
 }
 
 /* ---- choosing the authentication ---- */
 
-/* Whether the peer must authenticate.  `h` is its hello. */
-static bool wants_proof(const struct conn *c, const struct hello *h)
+/* Whether the peer must authenticate.  `own_rights` is from its hello. */
+static bool wants_proof(const struct conn *c, bool own_rights)
 {
+	if (c->loop->transport->ops->trusts_all)
+		return false;
 	if (!c->server)
 		return !c->peer.local;
-	return !c->trusted || (h->own_rights && c->credential);
-}
-
-static int check_key_is_usable(const struct conn *c, struct err *err)
-{
-	if (c->me->key)
-		return 0;
-	if (c->peer.old)
-		return err_set(err, -EACCES,
-			       "the %s's release has no TLS, and the %s has no "
-			       "cluster key: upgrade the %s",
-			       rpc_role_name(c->peer.role),
-			       rpc_role_name(c->me->role),
-			       rpc_role_name(c->peer.role));
-	return err_set(err, -EACCES,
-		       "the %s has no cluster key to authenticate with",
-		       rpc_role_name(c->me->role));
+	return !c->trusted || (own_rights && c->credential);
 }
 
 static void on_first_hello(struct conn *c, const struct hello *h)
 {
-	struct credential *credential = c->credential;
-	const bool want = wants_proof(c, h);
 	struct err err = { 0 };
-	int rv;
 
-	if (credential && h->tls && (want || h->prove)) {
-		handshake_tls_start(c, h);
-		return;
-	}
-	c->peer.old = credential && !h->tls;
-	if (c->peer.old)
-		c->generation = credential_generation(credential);
-	rv = check_old_peer(c, &err);
-	if (!rv && (want || h->prove))
-		rv = check_key_is_usable(c, &err);
-	if (rv) {
-		handshake_refuse(c, rv, err.msg);
-		return;
-	}
-	if (c->server)
-		handshake_send_hello(c, want);
-	if (h->prove)
-		handshake_key_send_proof(c);
-	if (want)
-		c->phase = CONN_PROOF;
-	else
+	if (!wants_proof(c, h->own_rights) && !h->prove) {
+		if (c->server)
+			handshake_send_hello(c, false);
 		handshake_finish(c, &principal_admin);
+	} else if (c->credential) {
+		handshake_tls_start(c, h);
+	} else {
+		err_set(&err, -EACCES,
+			"the %s has no cluster key to authenticate with",
+			rpc_role_name(c->me->role));
+		handshake_refuse(c, err.code, err.msg);
+	}
 }
 
 static void on_hello(struct conn *c, const struct envelope *e)
@@ -345,8 +299,6 @@ static void on_hello(struct conn *c, const struct envelope *e)
 				 "the handshake message is too long");
 		return;
 	}
-	memcpy(c->hello[!c->server], e->body, e->body_len);
-	c->hello_len[!c->server] = e->body_len;
 	if (!msgpack_zone_init(&zone, 1024))
 		abort();
 	rv = hello_decode(&h, e->body, e->body_len, &zone, &err);
@@ -401,7 +353,7 @@ void handshake_start(struct conn *c)
 {
 	loop_timer_start(c->loop, &c->timer, CONN_HANDSHAKE_MS, on_late);
 	if (!c->server)
-		handshake_send_hello(c, !c->peer.local);
+		handshake_send_hello(c, wants_proof(c, false));
 }
 
 int handshake_frame(struct conn *c, const struct frame *f)
@@ -415,11 +367,6 @@ int handshake_frame(struct conn *c, const struct frame *f)
 		if (c->phase != CONN_HELLO && c->phase != CONN_TLS_HELLO)
 			return ERR_BAD_MESSAGE;
 		on_hello(c, &f->e);
-		return 0;
-	case FRAME_PROOF:
-		if (c->phase != CONN_PROOF)
-			return ERR_BAD_MESSAGE;
-		handshake_key_check_proof(c, &f->e);
 		return 0;
 	case FRAME_REFUSED:
 		on_refused(c, &f->e);

@@ -3,8 +3,7 @@
  * describes it.
  *
  * handshake.c exchanges the hellos and chooses how the two ends authenticate:
- * by TLS (handshake_tls.c), by a proof of the cluster key (handshake_key.c), or
- * by the uid of a unix socket's peer.
+ * by TLS (handshake_tls.c), or by the uid of a unix socket's peer.
  */
 #pragma once
 
@@ -32,11 +31,6 @@ void handshake_send_hello(struct conn *c, bool prove);
 /* Sends the reason to the peer, logs it, and closes the connection. */
 void handshake_refuse(struct conn *c, int code, const char *reason);
 void handshake_finish(struct conn *c, const struct principal *principal);
-
-/* ---- handshake_key.c ---- */
-
-void handshake_key_send_proof(struct conn *c);
-void handshake_key_check_proof(struct conn *c, const struct envelope *e);
 
 /* ---- handshake_throttle.c ---- */
 

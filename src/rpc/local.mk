@@ -11,14 +11,12 @@ librpc_a_SOURCES = \
 	%D%/conn.c %D%/conn.h \
 	%D%/dial.c %D%/dial.h \
 	%D%/handshake.c %D%/handshake.h \
-	%D%/handshake_key.c \
 	%D%/handshake_throttle.c \
 	%D%/handshake_tls.c \
 	%D%/lanes.c %D%/lanes.h \
 	%D%/link_share.c %D%/link_share.h \
 	%D%/listener.c %D%/listener.h \
 	%D%/method.c %D%/method.h \
-	%D%/old_peers.c \
 	%D%/pacer.c %D%/pacer.h \
 	%D%/process.c \
 	%D%/out.c %D%/out.h \

@@ -47,7 +47,6 @@ static void free_server(struct rpc_server *s)
 		msgpack_zone_destroy(&call->zone);
 		free(call);
 	}
-	old_peers_close(s);
 	out_pool_close(&s->outs);
 	throttle_free(s->throttle);
 	free(s);
@@ -415,7 +414,6 @@ static void on_ready(void *owner)
 
 	s->was_ready = true;
 	metric_add(METRIC_rpc_lanes, s->conn.peer.session != 0);
-	old_peers_note_ready(s->server, &s->conn.peer);
 	no_stranger(s);
 }
 
@@ -448,8 +446,6 @@ static void on_closed(void *owner, int code ATTR_UNUSED, const struct err *err)
 	log_debug("connection ended", "peer=\"%s\" reason=\"%s\"",
 		  s->conn.peer.address, err->msg);
 	no_stranger(s);
-	if (s->was_ready)
-		old_peers_note_closed(s->server, &s->conn.peer);
 	s->gone = true;
 	s->n_calls++; /* stays while we look at it */
 	list_take(&calls, &s->calls);
@@ -512,7 +508,6 @@ struct rpc_server *rpc_server_new(struct loop *loop,
 	list_init(&s->securing.sessions);
 	s->greeting.max = MAX_GREETING;
 	s->securing.max = MAX_SECURING;
-	list_init(&s->old_peers);
 	list_init(&s->free_calls);
 	out_pool_init(&s->outs, on_idle);
 	return s;

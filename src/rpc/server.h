@@ -63,14 +63,6 @@ int rpc_server_listen(struct rpc_server *s, const char *address, char *bound,
  */
 void rpc_server_addresses(const struct rpc_server *s,
 			  const char *const *configured, char *out);
-/* Calls `each` for every connection from a release without TLS.  Then calls it
- * for such peers that have left in the last ten minutes, once for each host and
- * role. */
-void rpc_server_each_old_peer(const struct rpc_server *s,
-			      void (*each)(void *owner,
-					   const struct rpc_peer *peer,
-					   bool connected),
-			      void *owner);
 /* Refuses new calls, and calls back when those in flight are answered. */
 void rpc_server_drain(struct rpc_server *s, void (*drained)(void *owner),
 		      void *owner);

@@ -30,8 +30,6 @@ struct rpc_server {
 	uint64_t n_sessions;                 /* that there ever were */
 	struct strangers greeting, securing; /* before and in TLS */
 	struct throttle *throttle;           /* NULL until it is needed */
-	struct list old_peers; /* that have left, the oldest first */
-	unsigned n_old_peers;
 	struct list free_calls;
 	unsigned n_free;
 	unsigned in_flight; /* calls */
@@ -95,11 +93,6 @@ struct rpc_call {
 
 /* Those of PROCESS_CALLS, by number - PROCESS_CALLS_FROM; `role` is NULL. */
 extern const rpc_handler process_handlers[];
-
-/* old_peers.c */
-void old_peers_note_ready(struct rpc_server *s, const struct rpc_peer *peer);
-void old_peers_note_closed(struct rpc_server *s, const struct rpc_peer *peer);
-void old_peers_close(struct rpc_server *s);
 
 /* It has been answered. */
 void call_done(struct rpc_call *call);

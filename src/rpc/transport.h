@@ -146,7 +146,9 @@ struct transport_ops {
 	 * a while.  receive_clear() must not follow.  May be NULL. */
 	void (*note_bulk)(struct connection *c);
 
-	/* The rest is NULL for a network without TLS. */
+	/* Every peer is an administrator without authenticating.  Only the
+	 * simulated network sets it, and then the rest is NULL. */
+	bool trusts_all;
 
 	/* Sends what was written in clear text, and starts the TLS handshake.
 	 * Until secured(), nothing is received and further writes wait. */

@@ -116,7 +116,6 @@ uint64_t credential_trust_version(struct credential *c); /* 0: none yet */
 /* Expired certificates get their grace period while this is false, and for 30 s
  * after an outage.  A master (credential_accept_psk()) always grants it. */
 void credential_set_leader_reachable(struct credential *c, bool reachable);
-bool credential_requires_tls(struct credential *c);
 /* Copies the ticket keys, the one for new tickets first.  Returns how many. */
 size_t credential_ticket_keys(
 	struct credential *c,

@@ -171,16 +171,6 @@ void credential_set_leader_reachable(struct credential *c, bool reachable)
 	credential_unlock();
 }
 
-bool credential_requires_tls(struct credential *c)
-{
-	bool required;
-
-	credential_lock();
-	required = c->trust->state.tls_required;
-	credential_unlock();
-	return required;
-}
-
 size_t credential_ticket_keys(
 	struct credential *c,
 	uint8_t out[CREDENTIAL_TICKET_KEYS][SECRET_KEY_LEN])

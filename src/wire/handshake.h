@@ -14,9 +14,9 @@
  *   common one is used.
  * - `cluster`: the cluster id, or empty if unknown.
  * - `prove`: asks the peer to authenticate.
- * - `lz4`: reply bodies may be compressed (wire/compressed.h).
+ * - `lz4`: always set; reply bodies may be compressed (wire/compressed.h).
  * - `lanes`, `session`, `node`: see struct rpc_identity.
- * - `tls`: the sender supports TLS.
+ * - `tls`: always set.  A peer that leaves it out is refused.
  * - `clear_payloads`: this server sends payloads of replies outside TLS.
  * - `own_rights`: this client has no cluster key, and wants the rights of its
  *   credential even where its uid would be trusted.
@@ -40,16 +40,10 @@
 	F(bool, psk)            \
 	F(bool, local)
 
-/* Proves possession of the cluster key.  `mac` is an HMAC-SHA-256 with the key
- * derived for "handshake".  It covers the sender's side ("client" or "server")
- * and both hello messages as sent, the client's first. */
-#define PROOF(F) F(bytes, mac)
-
 /* The error message for a failed call or a refused connection. */
 #define FAILURE(F) F(str, message)
 
 /* name, fields */
 #define CONNECTION_MESSAGES(M) \
 	M(hello, HELLO)        \
-	M(proof, PROOF)        \
 	M(failure, FAILURE)

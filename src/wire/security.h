@@ -62,6 +62,7 @@ enum principal_role {
  * Everything that a process needs to verify its peers without a master.
  *
  * - `version`: differs whenever another field does, and is never 0.
+ * - `tls_required`: always set, for processes of 0.9.0 and earlier.
  * - `authorities`: the trusted CA certificates, in DER.
  * - `revoked`: the ids of revoked tokens and identities.
  * - `users`: principal.user of each user, as of `users_change`.

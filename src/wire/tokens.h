@@ -63,7 +63,6 @@
  * comma-separated list; the request may override them.
  *
  * Errors:
- * - -EPERM: it has paths or is read-only, and TLS is not required.
  * - -EDQUOT: there are already TOKENS_MAX tokens.
  * - -EOPNOTSUPP: a master is too old.
  * - ERR_NOT_FINALIZED: `writable` and `gateway` need FORMAT_0_4.
@@ -100,13 +99,19 @@
 
 enum tls_action { TLS_STATUS, TLS_REQUIRE, TLS_ALLOW_OLD };
 
+#define TLS_ALLOW_OLD_REFUSAL                                             \
+	"processes without TLS can no longer be admitted: upgrade those " \
+	"of releases 0.1.0 and 0.2.0 to 0.9.0 or later"
+
 /*
- * Reports or changes whether TLS is required (`action` is an enum tls_action).
- * `old` describes the `n_old` processes that are connected to the leader
- * without TLS, and then those that were in the last ten minutes; at most 1,000
- * in all. While `n_old` is not 0, TLS_REQUIRE changes nothing unless `force` is
- * set.  TLS_ALLOW_OLD fails with -EBUSY while a token with paths or a read-only
- * token is in force.
+ * Reports that TLS is required (`action` is an enum tls_action).  TLS_REQUIRE
+ * also stores that, for a leader of 0.9.0 after a rollback.  TLS_ALLOW_OLD
+ * fails with -EPERM.
+ *
+ * Only a leader of 0.9.0 may answer that TLS is not required.  Its `old` then
+ * describes the `n_old` processes that are connected without TLS, followed by
+ * those that were recently.  It requires TLS in spite of them only with
+ * `force`.
  */
 #define TLS_POLICY_REQUEST(F) \
 	F(origin, origin)     \

@@ -13,8 +13,10 @@
 #define NEXT_VERSION 0
 #endif
 
-/* The newest and the oldest protocol version that this build supports. */
-#define RPC_VERSION        (1 + NEXT_VERSION)
+/* The newest and the oldest protocol version that this build supports.
+ * Releases up to 0.9.0 have version 1.  Version 2 is the same protocol, so that
+ * a later release can refuse all of those by raising RPC_OLDEST_VERSION. */
+#define RPC_VERSION        (2 + NEXT_VERSION)
 #define RPC_OLDEST_VERSION 1
 
 /* The version of ordinary journal entries (master/journal/entry.h). */

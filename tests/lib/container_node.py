@@ -103,7 +103,6 @@ class ContainerNode:
         cluster = self.cluster
         self.share_programs()
         cluster.master_node(listen=self.hosts.gateway + ":0")
-        cluster.admin("tls require")
         cluster.fs("mount", "--writable", "/", "file://" + self.storage)
         self.worker = joined.Node(
             cluster, "w", joined.token(cluster, "worker"),

@@ -170,7 +170,6 @@ class Site:
         self.master = cluster.master_node()
         self.worker = cluster.worker_node("w")
         cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)
-        cluster.admin("tls require")
         self.token = self.new_token("--path", "/team")
         self.driver = csi.Driver(cluster, host=Container("driver"))
         self.standby = csi.Standby(self.driver)

@@ -61,7 +61,6 @@ class Volumes:
         cluster.worker_node("worker")
         cluster.wait_workers(1)
         cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)
-        cluster.admin("tls", "require")
         self.token = self.create_token("a", "--path", "/team-a")
         self.pods = os.path.join(cluster.dir, "pods")
         os.mkdir(self.pods)

@@ -17,7 +17,8 @@ static void use_tls(struct rpc_pair *p)
 		abort();
 	p->server_me.credential = p->client_me.credential = p->credential;
 	p->server_me.clear_payloads = p->kind == PAIR_TLS_CLEAR;
-	p->kind = PAIR_TCP;
+	if (p->kind == PAIR_TLS_CLEAR)
+		p->kind = PAIR_TCP;
 }
 
 void rpc_pair_init(struct rpc_pair *p, enum pair_kind kind)
@@ -39,8 +40,7 @@ void rpc_pair_init(struct rpc_pair *p, enum pair_kind kind)
 	}
 	p->server_loop = p->client_loop = loop_uv_new();
 	transport_real_init(p->server_loop);
-	if (kind == PAIR_TLS || kind == PAIR_TLS_CLEAR)
-		use_tls(p);
+	use_tls(p);
 	if (p->kind == PAIR_TCP)
 		strcpy(p->address, "127.0.0.1:0");
 	else

@@ -3,7 +3,7 @@
  * real loop over loopback or a unix socket.
  *
  *	ON_EACH(fn) in TEST_MAIN runs a test on all three.
- *	ON_ALL(fn) also runs it over TLS, with and without encrypted payloads.
+ *	ON_ALL(fn) also runs it with payloads outside TLS.
  */
 #pragma once
 
@@ -11,8 +11,8 @@
 #include "rpc/client.h"
 #include "rpc/server.h"
 
-/* The last two are PAIR_TCP with credentials, and `kind` says PAIR_TCP. */
-enum pair_kind { PAIR_SIM, PAIR_TCP, PAIR_UNIX, PAIR_TLS, PAIR_TLS_CLEAR };
+/* The last is PAIR_TCP with payloads outside TLS, and `kind` says PAIR_TCP. */
+enum pair_kind { PAIR_SIM, PAIR_TCP, PAIR_UNIX, PAIR_TLS_CLEAR };
 
 struct rpc_pair {
 	enum pair_kind kind;
@@ -22,7 +22,7 @@ struct rpc_pair {
 	char address[300]; /* where the server listens */
 	uint8_t key[32];
 	struct rpc_identity server_me, client_me;
-	struct credential *credential; /* of `key`, for TLS; or NULL */
+	struct credential *credential; /* of `key`; NULL if simulated */
 	struct rpc_server *server;     /* may be closed by the test: NULL */
 	struct rpc_client *client;
 	struct loop_pool *pool; /* or NULL; rpc_pair_close() ends it */
@@ -55,8 +55,7 @@ void rpc_pair_reply_file(struct rpc_call *call, const void *reply, int fd,
 	PAIR_TEST(fn, PAIR_SIM, "(simulated)"),   \
 		PAIR_TEST(fn, PAIR_TCP, "(tcp)"), \
 		PAIR_TEST(fn, PAIR_UNIX, "(unix)")
-#define ON_TLS(fn)                        \
-	PAIR_TEST(fn, PAIR_TLS, "(tls)"), \
-		PAIR_TEST(fn, PAIR_TLS_CLEAR, "(tls, clear payloads)")
-#define ON_ALL(fn)       ON_EACH(fn), ON_TLS(fn)
+#define ON_CLEAR(fn)     PAIR_TEST(fn, PAIR_TLS_CLEAR, "(tcp, clear payloads)")
+#define ON_TLS(fn)       PAIR_TEST(fn, PAIR_TCP, "(tcp)"), ON_CLEAR(fn)
+#define ON_ALL(fn)       ON_EACH(fn), ON_CLEAR(fn)
 #define PAIR_KIND(state) ((enum pair_kind)(intptr_t) * (state))

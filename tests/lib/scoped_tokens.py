@@ -14,7 +14,6 @@ from rgw import free_ports
 
 def token_file(cluster, *options):
     """Creates a client token with these options, and returns its file."""
-    cluster.admin("tls require")
     path = os.path.join(cluster.dir, "token-" + os.urandom(4).hex())
     acached.write_key(path, joined.token(cluster, "client", *options))
     return path

@@ -475,6 +475,7 @@ static const struct transport_ops net_ops = {
 	.resume = net_resume,
 	.close = net_close,
 	.is_acknowledged = net_is_acknowledged,
+	.trusts_all = true,
 };
 
 /* ---- the net ---- */

@@ -5,7 +5,8 @@
  *
  * Bytes arrive in order, in pieces of any size.  "unix:..." is local to
  * everybody and passes descriptors (dup); other addresses are TCP: a port of 0
- * gets one of its own.  Nothing listens on a real socket.
+ * gets one of its own.  Nothing listens on a real socket.  There is no TLS:
+ * each peer is trusted, like the same user on a unix socket.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
-/* Implements `admin tls`, which shows and changes whether processes of releases
- * without TLS are admitted. */
+/* Implements `admin tls`.  Only a leader of 0.9.0 can answer that TLS is not
+ * required, and list processes without it. */
 
 #include <errno.h>
 #include <string.h>
@@ -14,10 +14,9 @@ struct tls_command {
 
 static void tls_print(FILE *out, const struct tls_policy_reply *r)
 {
-	fputs(r->required ? "TLS is required: processes of releases 0.1.0 and "
-			    "0.2.0 are refused\n"
-			  : "TLS is not required: processes of releases 0.1.0 "
-			    "and 0.2.0 may connect in clear text\n",
+	fputs(r->required
+		      ? "TLS is required\n"
+		      : "TLS is not required until the leader is upgraded\n",
 	      out);
 	for (size_t i = 0; i < r->old.n; i++)
 		fprintf(out, "old release%s: %s\n",
@@ -74,6 +73,10 @@ int cmd_tls(struct cli *cli, int argc, char **argv)
 			word);
 	if (cli_flag(cli, 'f') && c.action != TLS_REQUIRE)
 		return cli_misuse(cli, "--force can only be used with require");
+	if (c.action == TLS_ALLOW_OLD) {
+		err_set(&cli->err, -EPERM, TLS_ALLOW_OLD_REFUSAL);
+		return cli_failed(cli);
+	}
 	if (subjects_call(cli, client_tls_policy(c.action, cli_flag(cli, 'f')),
 			  tls_on_reply, &c))
 		return cli_failed(cli);

@@ -30,7 +30,6 @@ static const struct check {
 	{ "csi", doctor_csi },
 	{ "cluster", doctor_cluster },
 	{ "replicas", doctor_replicas },
-	{ "tls", doctor_tls },
 	{ "storage", doctor_storage },
 	{ "misses", doctor_misses },
 	{ "unmounted", doctor_unmounted },
@@ -43,9 +42,8 @@ static const char *const levels[] = { "ok", "warning", "problem" };
 
 static bool needs_leader(const struct check *c)
 {
-	return c->look == doctor_tls || c->look == doctor_upgrade ||
-	       c->look == doctor_misses || c->look == doctor_replicas ||
-	       c->look == doctor_unmounted;
+	return c->look == doctor_upgrade || c->look == doctor_misses ||
+	       c->look == doctor_replicas || c->look == doctor_unmounted;
 }
 
 static json_t *to_json(const char *check, const struct finding *f)

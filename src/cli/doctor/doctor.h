@@ -54,7 +54,6 @@ void doctor_cluster(struct cli *cli, struct finding *f);
  * A healthy cluster has one such finding.  Returns false after the last. */
 bool doctor_health(const struct finding *cluster, size_t i, struct finding *f);
 /* Only if the leader has answered doctor_cluster(). */
-void doctor_tls(struct cli *cli, struct finding *f);
 void doctor_upgrade(struct cli *cli, struct finding *f);
 void doctor_replicas(struct cli *cli, struct finding *f);
 void doctor_misses(struct cli *cli, struct finding *f);

@@ -81,7 +81,7 @@ static void trust_build(struct trust_publisher *p, const struct namespace *ns)
 	while (namespace_next_user(ns, &place, &u))
 		id_list_add(&users, user_subject_id(&u));
 	p->state = (struct trust_state){
-		.tls_required = namespace_requires_tls(ns),
+		.tls_required = true,
 		.revoked = id_list_give(&revoked, p->zone),
 		.users = id_list_give(&users, p->zone),
 		.users_change = namespace_users_change(ns),

@@ -156,17 +156,6 @@ static void plan_check_leader(struct key_plan *p, uint64_t newest)
 	}
 }
 
-static void plan_on_old_peer(void *plan, const struct rpc_peer *peer,
-			     bool connected)
-{
-	if (connected)
-		plan_obstacle(plan,
-			      "a process of an old release is connected from "
-			      "%s: upgrade it (see `acached admin tls`)",
-			      peer->local ? "the leader's host"
-					  : peer->address);
-}
-
 static void plan_check_workers(struct key_plan *p)
 {
 	const struct workers *all = &p->term->workers;
@@ -291,11 +280,7 @@ static void plan_init(struct key_plan *p, struct term *t,
 	trust_publisher_update(&m->trust);
 	plan_describe_keys(p);
 	plan_choose(p, req->step);
-	if (p->reply.step == KEY_STEP_NONE)
-		return;
-	if (m->server)
-		rpc_server_each_old_peer(m->server, plan_on_old_peer, p);
-	if (p->reply.step == KEY_STEP_ADD)
+	if (p->reply.step == KEY_STEP_NONE || p->reply.step == KEY_STEP_ADD)
 		return;
 	plan_check_leader(p, req->newest);
 	plan_check_workers(p);

@@ -1,9 +1,6 @@
 /*
- * Serves the calls that create, list and revoke tokens and identities
- * (wire/tokens.h).
- *
- * Even a refused record of these types ends the possibility of a rollback, so a
- * request is checked before its record is submitted.
+ * Serves the calls that create, list and revoke tokens and identities, and
+ * `tls_policy` (wire/tokens.h).
  */
 
 #include <errno.h>
@@ -36,6 +33,66 @@ void refuse_security_record(struct rpc_call *call, int code)
 			 "admin upgrade` lists them");
 	else
 		rpc_fail(call, code, "%s", err_text(code));
+}
+
+/* ---- the TLS policy ---- */
+
+/*
+ * This release always requires TLS, whatever policy is stored.  But the journal
+ * accepts a restricted token only after a record that requires TLS, and a
+ * leader of 0.9.0 follows the stored policy after a rollback.
+ */
+
+struct tls_op {
+	struct journal_req journal;
+	struct term *term;
+	struct rpc_call *call;
+	const void *request;
+	rpc_handler handler;
+};
+
+static void tls_on_stored(struct journal_req *journal,
+			  const struct namespace_result *res)
+{
+	struct tls_op *op = container_of(journal, struct tls_op, journal);
+
+	if (res->code)
+		refuse_security_record(op->call, res->code);
+	else if (op->term->state == TERM_ENDED)
+		refuse_security_record(op->call, ERR_NOT_LEADER);
+	else
+		op->handler(op->term, op->call, op->request);
+	free(op);
+}
+
+/* Returns false if the stored policy requires TLS.  Otherwise journals that,
+ * and then gives the call to `handler` again. */
+static bool tls_store_first(struct term *t, struct rpc_call *call,
+			    const void *request, rpc_handler handler)
+{
+	struct journal_record r = { .type = JOURNAL_tls_policy,
+				    .tls_policy.required = true };
+	struct tls_op *op;
+
+	if (namespace_requires_tls(journal_namespace(t->o.journal)))
+		return false;
+	op = mem_alloc(sizeof(*op));
+	*op = (struct tls_op){
+		.term = t, .call = call, .request = request, .handler = handler
+	};
+	journal_submit(t->o.journal, &r, &op->journal, tls_on_stored);
+	return true;
+}
+
+void serve_tls_policy(void *role, struct rpc_call *call, const void *request)
+{
+	const struct tls_policy_request *req = request;
+
+	if (req->action == TLS_ALLOW_OLD)
+		rpc_fail(call, -EPERM, TLS_ALLOW_OLD_REFUSAL);
+	else if (req->action != TLS_REQUIRE ||
+		 !tls_store_first(role, call, request, serve_tls_policy))
+		rpc_reply(call, &(struct tls_policy_reply){ .required = true });
 }
 
 /* ---- creating ---- */
@@ -84,12 +141,7 @@ static void create_list_masters(const struct master *m,
 
 static void create_refuse(struct rpc_call *call, int code)
 {
-	if (code == -EPERM)
-		rpc_fail(call, code,
-			 "a token with --path or --read-only needs TLS to be "
-			 "required, because workers of older releases check no "
-			 "rights: run `acached admin tls require` first");
-	else if (code == ERR_NOT_FINALIZED)
+	if (code == ERR_NOT_FINALIZED)
 		rpc_fail(call, code,
 			 "a token for gateways, or with both read-only and "
 			 "writable paths, needs the format of release 0.4.0: "
@@ -187,10 +239,8 @@ void serve_create_token(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (subject_is_scoped(&req->subject) &&
-	    !namespace_requires_tls(journal_namespace(t->o.journal))) {
-		create_refuse(call, -EPERM);
+	    tls_store_first(t, call, request, serve_create_token))
 		return;
-	}
 	op = mem_alloc(sizeof(*op));
 	op->term = t;
 	op->call = call;

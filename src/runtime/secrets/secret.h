@@ -35,7 +35,7 @@ int secret_keys_store(const uint8_t *keys, unsigned n, const char *file,
 /* Whether `text` is that key, as its file has it; in constant time. */
 bool secret_key_is(const uint8_t key[SECRET_KEY_LEN], const char *text);
 
-/* 32 bytes for one purpose: "options", "handshake". */
+/* 32 bytes for one purpose, such as "options". */
 void secret_derive(const uint8_t key[SECRET_KEY_LEN], const char *purpose,
 		   uint8_t out[SECRET_KEY_LEN]);
 

@@ -188,7 +188,6 @@ def test_workers_are_replaced_under_writers(cluster, bucket, storage, durable):
     workers = [cluster.worker_node("w%d" % i, *EVACUATE)
                for i in range(durable)]
     cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint, "--writable")
-    cluster.admin("tls require")
     token = os.path.join(cluster.dir, "token")
     acached.write_key(token, cluster.admin(
         "token create", "--role", "client", "--path", "/m").stdout)

@@ -22,7 +22,6 @@ class Provisioner:
 
     def __init__(self, cluster):
         self.cluster = cluster
-        cluster.admin("tls", "require")
         self.token = joined.token(cluster, "provisioner", "--path", "/volumes")
         self.driver = csi.Driver(cluster).start()
 

@@ -27,7 +27,6 @@ pytestmark = [
 @pytest.mark.parametrize("delete_data", ["false", "true"])
 def test_csi_sanity(cluster, workdir, delete_data):
     cluster.start_writable_nodes(1, 0)
-    cluster.admin("tls", "require")
     token = joined.token(cluster, "provisioner", "--path", "/volumes")
     driver = csi.Driver(cluster).start()
     options = {"endpoint": "unix://" + driver.socket,

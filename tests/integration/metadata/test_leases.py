@@ -159,7 +159,6 @@ def test_followers_send_the_pages_that_many_mountpoints_want(cluster):
     masters = Masters(cluster).start_all()
     masters.write("/data", cluster.storage)
     cluster.worker_node("w")
-    cluster.run("admin", "tls", "require", "--master", cluster.master)
     token = cluster.run("admin", "token", "create", "--master", cluster.master,
                         "--role", "client", "--path", "/data/d").stdout.strip()
     nodes = [joined.mountpoint(cluster, "m%d" % i, token, "-o", profile)

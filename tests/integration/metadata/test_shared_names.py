@@ -284,7 +284,6 @@ def test_permissions_and_scopes_hold(cluster, pair):
         return not subprocess.call(["test", "-e", name], cwd=public.at("ro"),
                                    user=65534, group=65534, extra_groups=[])
 
-    cluster.admin("tls require")
     token = joined.token(cluster, "client", "--path", "/ro/probe")
     scoped = joined.mountpoint(cluster, "scoped", token)
     wait_renewed(scoped)

@@ -31,7 +31,6 @@ def start(cluster, masters=None):
         cluster.master_node()
     cluster.worker_node("w")
     cluster.fs("mount", "--writable", "/data", "file://" + cluster.storage)
-    cluster.admin("tls require")
 
 
 def team_token(cluster, *more):

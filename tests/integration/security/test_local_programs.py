@@ -222,7 +222,6 @@ def test_a_container_gets_only_what_its_bind_mount_shows(host, cluster,
 def test_each_mountpoint_gives_its_own_rights(host, cluster):
     cluster.master_node("--ufs", host.uri)
     cluster.worker_node("w")
-    cluster.admin("tls require")
     keys = cluster.add_user("ann", "--uid", str(ANN), "--gid", str(ANN))
     key_file = os.path.join(cluster.dir, "ann.keys")
     acached.write_key(key_file, "access_key=%(access_key)s\n"

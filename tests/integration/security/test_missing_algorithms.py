@@ -59,7 +59,6 @@ def test_a_token_aborts_no_master(cluster, without, monkeypatch, name):
     master = cluster.master_node()
     cluster.fs("mkdir", "/d")
     cluster.fs("touch", "/d/f")
-    cluster.admin("tls require")
     token = cluster.admin("token create --role=client --path=/d").stdout.strip()
     master.kill()
     env = cluster.env(**without(name))

@@ -50,7 +50,6 @@ def test_only_the_writable_paths_can_be_changed(cluster):
         (storage / name).write_text(text)
     _, (admin,) = cluster.start_writable_nodes(1, 1)
     os.link(admin.mountpoint + "/data/shared", admin.mountpoint + "/team/mine")
-    cluster.admin("tls require")
     token = joined.token(cluster, "client", *RIGHTS)
     host = joined.mountpoint(cluster, "host", token, "-o", "writable")
     env = joined.env(

@@ -20,7 +20,6 @@ def test_a_provisioner_sets_quotas_that_mountpoints_show(cluster):
     for name in "volumes/a", "volumes-2/a":
         os.makedirs(os.path.join(cluster.storage, name))
     cluster.start_writable_nodes(1, 0)
-    cluster.admin("tls", "require")
     for more in [], ["--path", "/volumes", "--read-only"]:
         p = cluster.run("admin", "token", "create", "--role", "provisioner",
                         *more, check=False)

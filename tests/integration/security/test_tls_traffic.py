@@ -1,5 +1,5 @@
-"""What an observer of the network sees of a read from another host, and how
-released versions work with this one until TLS is required."""
+"""What an observer of the network sees of a read from another host, and TLS
+between this release and the previous one."""
 
 import contextlib
 import os
@@ -13,12 +13,10 @@ import pytest
 import acached
 import hosts
 import released
-from quorum import Masters
 from rgw import free_ports
 
 NAME = "name-of-a-private-file"
 SIZE = 1 << 20
-RELEASES = {"0.1.0": "a02107b", "0.2.0": "080668f"}
 
 
 class Tap:
@@ -105,11 +103,9 @@ def test_only_the_option_shows_contents_and_nothing_shows_names(
         assert not master.saw(NAME.encode()) and not worker.saw(NAME.encode())
 
 
-@pytest.fixture(params=RELEASES)
-def old(request):
-    if hosts.missing():
-        pytest.skip(hosts.missing())
-    program, why = released.program(RELEASES[request.param])
+@pytest.fixture
+def previous():
+    program, why = released.program(released.PREVIOUS)
     if not program:
         pytest.skip(why)
     return program
@@ -135,52 +131,42 @@ class Elsewhere:
                 'hostname elsewhere && exec "$@"', "sh", *argv]
 
 
-def mount_remotely(cluster, name):
-    return cluster.fuse_node(name, host=Elsewhere)
-
-
-@pytest.mark.long
-@pytest.mark.timeout(900)
-def test_new_roles_work_with_a_released_master_and_worker(cluster, old, tree):
+@pytest.mark.parametrize("leader", ["previous", "this"])
+def test_two_releases_connect_in_both_directions(cluster, previous, tree,
+                                                 leader):
+    if hosts.missing():
+        pytest.skip(hosts.missing())
     top, _ = tree
-    with running(cluster, old):
+    programs = {"previous": previous, "this": cluster.program}
+    with running(cluster, programs[leader]):
         cluster.master_node("--ufs", "file://" + top)
-        cluster.worker_node("old-worker")
-    cluster.worker_node("new-worker")
-    acached.read_all(mount_remotely(cluster, "new").at(), top)
-    with running(cluster, old):
-        acached.read_all(mount_remotely(cluster, "old").at(), top)
-    assert cluster.run("fs", "ls", "--master", cluster.master, "/").stdout
+    for name, program in programs.items():
+        with running(cluster, program):
+            cluster.worker_node("worker-" + name)
+    cluster.wait_workers(2)
+    for name, program in programs.items():
+        with running(cluster, program):
+            acached.read_all(cluster.fuse_node(name, host=Elsewhere).at(), top)
+            assert cluster.run("fs", "ls", "--master", cluster.master,
+                               "/").stdout
     assert "connection refused" not in cluster.log_text()
 
 
-@pytest.mark.long
-@pytest.mark.timeout(900)
-def test_released_roles_are_admitted_until_tls_is_required(cluster, old, tree):
-    top, _ = tree
-    masters = Masters(cluster).start_all()
-    masters.run("fs", "mount", "/data", "file://" + top)
-    cluster.worker_node("new-worker")
-    ls = ("fs", "ls", "--master", cluster.master, "/data")
-    with running(cluster, old):
-        worker = cluster.worker_node("old-worker")
-        acached.read_all(mount_remotely(cluster, "old").at("data"), top)
-        assert cluster.run(*ls).stdout
-    new = mount_remotely(cluster, "new")
-    acached.read_all(new.at("data"), top)
-    assert "connection refused" not in cluster.log_text()
+def test_tls_stays_required_after_a_rollback(cluster, previous):
+    with running(cluster, previous):
+        master = cluster.master_node()
+    assert not cluster.admin_json("tls")["required"]
 
-    cluster.run("admin", "tls", "require", "--force", "--master",
-                cluster.master)
+    master.kill()
+    cluster.master = master.restart().ready["master"]
+    assert cluster.admin_json("tls")["required"]
+    with running(cluster, previous):
+        assert "upgrade" in cluster.admin("tls allow-old", check=False).stderr
+    token = cluster.admin_json("token create", "--role=client", "--path=/a")
 
-    def is_refused():
-        with running(cluster, old):
-            return "requires TLS" in cluster.run(*ls, check=False).stderr
-
-    acached.wait_for("an old command is refused", is_refused, 60)
-    acached.wait_for("the old worker is refused",
-                     lambda: "requires TLS" in worker.started.tail(), 60)
-    acached.read_all(mount_remotely(cluster, "newer").at("data"), top)
-
-    cluster.run("admin", "tls", "allow-old", "--master", cluster.master)
-    acached.wait_for("an old command is admitted", lambda: not is_refused(), 60)
+    master.kill()
+    with running(cluster, previous):
+        cluster.master = master.restart().ready["master"]
+        assert cluster.admin_json("tls")["required"]
+        assert [t["id"] for t in cluster.admin_json("token list")] == \
+            [token["id"]]

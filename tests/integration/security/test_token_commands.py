@@ -3,6 +3,8 @@ that have joined."""
 
 import json
 import os
+import socket
+import struct
 
 import pytest
 
@@ -38,13 +40,11 @@ def test_tokens_are_created_listed_and_revoked(cluster):
     cluster.master_node()
     scoped = ("--role", "client", "--path", "/a/", "--path", "/b",
               "--read-only", "--name", "team a", "--ttl", "2h")
-    assert "admin tls require" in refused(cluster, "token create", *scoped)
     for wrong in ([], ["--role", "master"], ["--role=worker", "--path=/a"],
                   ["--role=client", "--path="],
                   ["--role=client", "--ttl=3600"]):
         refused(cluster, "token create", *wrong, status=2)
 
-    assert cluster.admin_json("tls require")["required"]
     p = cluster.admin("token create", *scoped)
     text, = p.stdout.split()
     assert "listens on loopback" in p.stderr
@@ -53,12 +53,10 @@ def test_tokens_are_created_listed_and_revoked(cluster):
         (["/a", "/b"], True, "active")
     assert token["expires_ms"] - token["created_ms"] == 2 * 3600 * 1000
     assert "read-only /a /b" in cluster.admin("token").stdout
-    assert token["id"] in refused(cluster, "tls allow-old")
     assert "no identity" in refused(cluster, "identity revoke", token["id"])
 
     assert "was revoked" in cluster.admin("token revoke", "team a").stdout
     assert "already" in cluster.admin("token revoke", text).stdout
-    assert not cluster.admin_json("tls allow-old")["required"]
     assert '"sealed":"(sealed)"' in cluster.admin("journal dump").stdout
     assert text[40:] not in cluster.log_text()
 
@@ -106,7 +104,6 @@ def test_tokens_survive_a_failover_and_a_restore(cluster):
     def admin(*argv):
         return json.loads(masters.run("admin", *argv, "--json").stdout)
 
-    admin("tls", "require")
     kept, gone = (admin("token", "create", "--role=worker") for _ in range(2))
     assert set(kept["masters"].split(",")) == set(cluster.master.split(","))
     admin("token", "revoke", gone["id"])
@@ -134,3 +131,26 @@ def test_tokens_survive_a_failover_and_a_restore(cluster):
     join_again(newer, *mount)
     with pytest.raises(PermissionError):
         os.listdir(newer.mountpoint)
+
+
+def test_tls_is_always_required(cluster):
+    cluster.master_node()
+    for command in "tls", "tls require", "tls require --force", "tls status":
+        assert cluster.admin_json(command) == {"required": True, "old": [],
+                                               "recent": []}
+    assert "upgrade those of releases" in refused(cluster, "tls allow-old")
+
+
+def test_a_peer_without_tls_is_refused_with_the_upgrade_step(cluster):
+    cluster.master_node()
+    host, port = cluster.master.rsplit(":", 1)
+    # A worker's hello as of release 0.1.0, in a frame of kind 1.
+    frame = b"\x95\1\0\0\0\x96\1\1\3\xc4\0\xc4\x20" + bytes(32) + b"\xc3"
+    with socket.create_connection((host, int(port)), timeout=60) as s:
+        s.sendall(struct.pack(">II", len(frame), 0) + frame)
+        answer = s.makefile("rb").read()
+    reason = ("the worker runs release 0.2.0 or older, which has no TLS: "
+              "upgrade it to 0.9.0 or later")
+    assert reason.encode() in answer
+    acached.wait_for("the refusal is logged",
+                     lambda: reason in cluster.log_text())

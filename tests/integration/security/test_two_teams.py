@@ -55,7 +55,6 @@ def start(cluster, make_hosts, *worker_options):
                   "w") as f:
             f.write(content_of(team))
     cluster.master_node(listen=hosts.gateway + ":0")
-    cluster.admin("tls require")
     joined.worker(cluster, "w", joined.token(cluster, "worker"),
                   *worker_options, host=hosts.all[0])
     cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)

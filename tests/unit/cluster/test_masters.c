@@ -122,6 +122,7 @@ static void master_start(unsigned i)
 		.role = n,
 	};
 
+	f.master.node = i + 1;
 	n->server = rpc_server_new(n->loop, &service, &f.master);
 	assert_int_equal(rpc_server_listen(n->server, addresses[i], NULL, NULL),
 			 0);

@@ -528,7 +528,6 @@ static void a_read_only_path_gives_no_write_ticket(void **state ATTR_UNUSED)
 	const uint64_t file = make("/m/f", S_IFREG | 0666, 0);
 
 	make("/m/out", S_IFDIR | 0777, 0);
-	assert_ok(CALL(admin, tls_policy, ORIGIN_NEXT, TLS_REQUIRE, true));
 	assert_ok(CALL(admin, create_token,
 		       .subject = { .role = PRINCIPAL_CLIENT,
 				    .paths = a->principal.paths,

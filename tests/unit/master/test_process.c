@@ -21,6 +21,7 @@
 #include "runtime/loop/loop_uv.h"
 #include "runtime/report/log.h"
 #include "runtime/secrets/secret.h"
+#include "security/credential.h"
 #include "security/login.h"
 
 #define GUARD_MS 30000
@@ -167,6 +168,9 @@ static int setup(void **state ATTR_UNUSED)
 	assert_int_equal(mkdir(f.dir, 0700), 0);
 	assert_int_equal(secret_key_load(f.key, f.key_file, true, &err), 0);
 	f.me = (struct rpc_identity){ .role = RPC_CLIENT, .key = f.key };
+	assert_int_equal(
+		credential_from_key(&f.me.credential, f.key, NULL, NULL, &err),
+		0);
 	start();
 	return 0;
 }
@@ -182,6 +186,7 @@ static int teardown(void **state ATTR_UNUSED)
 	free(f.dir);
 	free(f.key_file);
 	free(f.socket);
+	credential_free(f.me.credential);
 	return 0;
 }
 
@@ -330,18 +335,24 @@ static int mounts_with_keys(void)
 
 static void over_tcp_only_holders_of_the_key_get_in(void **state ATTR_UNUSED)
 {
-	uint8_t other[SECRET_KEY_LEN] = { 1 };
+	const uint8_t other[SECRET_KEY_LEN] = { 1 };
+	const struct rpc_identity holder = f.me;
+	struct credential *foreign;
 
 	assert_int_equal(mounts_with_keys(), 0);
 	rpc_client_close(f.client);
+	assert_int_equal(credential_from_key(&foreign, other, NULL, NULL, NULL),
+			 0);
 	f.me.key = other;
+	f.me.credential = foreign;
 	start_client(f.tcp);
-	assert_int_not_equal(mounts_with_keys(), 0);
+	assert_int_equal(mounts_with_keys(), -EACCES);
 	rpc_client_close(f.client);
-	f.me.key = NULL;
+	f.me = (struct rpc_identity){ .role = RPC_CLIENT };
 	start_client(f.tcp);
-	assert_int_not_equal(mounts_with_keys(), 0);
-	f.me.key = f.key;
+	assert_int_equal(mounts_with_keys(), -EACCES);
+	f.me = holder;
+	credential_free(foreign);
 }
 
 static void a_directory_with_our_own_state_is_refused(void **state ATTR_UNUSED)

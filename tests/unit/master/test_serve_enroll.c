@@ -34,7 +34,6 @@ static void only_workers_get_the_ticket_keys(void **state ATTR_UNUSED)
 	struct actor *worker = enrolling(PRINCIPAL_WORKER);
 
 	m->trust.credential = m->identity.credential;
-	assert_ok(CALL(admin, tls_policy, .action = TLS_REQUIRE));
 	assert_ok(enroll_as(worker, true, 1));
 	assert_true(last.reply.enroll.trust.ticket_keys.n > 0);
 	assert_ok(enroll_as(client, true, 2));

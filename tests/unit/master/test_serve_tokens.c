@@ -6,13 +6,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/namespace/format.h"
+#include "core/namespace/security/subjects.h"
 #include "master/security/psk.h"
 #include "master/state/state.h"
 
 struct poller {
 	struct rpc_pending pending;
-	bool answered;
+	bool answered, tls_required;
 	int code;
 	uint64_t version;
 	size_t n_revoked;
@@ -63,13 +63,19 @@ static int revoke_token(uint64_t id)
 	return await();
 }
 
+static void on_tls(struct rpc_pending *p, int code, const void *reply)
+{
+	const struct tls_policy_reply *r = reply;
+
+	end(p, code);
+	assert_true(code || r->required);
+}
+
 static int set_tls(enum tls_action action)
 {
 	begin();
-	rpc_call(
-		f.client, RPC_MASTER_METHOD(tls_policy), &f.pending,
-		&(struct tls_policy_request){ .action = action, .force = true },
-		on_any);
+	rpc_call(f.client, RPC_MASTER_METHOD(tls_policy), &f.pending,
+		 &(struct tls_policy_request){ .action = action }, on_tls);
 	return await();
 }
 
@@ -83,6 +89,7 @@ static void on_trust(struct rpc_pending *p, int code, const void *reply)
 	if (code)
 		return;
 	poller->version = r->trust.version;
+	poller->tls_required = r->trust.tls_required;
 	poller->n_revoked = r->trust.revoked.n;
 }
 
@@ -97,14 +104,31 @@ static void poll_trust(struct poller *p)
 	sim_run(f.loop, 500);
 }
 
-static void refusals_keep_the_rollback(void **state ATTR_UNUSED)
+static void bad_requests_are_refused(void **state ATTR_UNUSED)
 {
-	assert_int_equal(create(1, "/a"), -EPERM);
-	assert_non_null(strstr(f.text, "acached admin tls require"));
 	assert_int_equal(create(2, "a"), -EINVAL);
 	assert_int_equal(revoke_token(5), -ENOENT);
-	assert_int_equal(set_tls(TLS_ALLOW_OLD), 0);
-	assert_false(namespace_has_format(tree(), FORMAT_0_3));
+	assert_int_equal(set_tls(TLS_ALLOW_OLD), -EPERM);
+	assert_non_null(strstr(f.text, "upgrade"));
+}
+
+static void tls_is_required_whatever_is_stored(void **state ATTR_UNUSED)
+{
+	struct poller p = { 0 };
+
+	assert_int_equal(set_tls(TLS_STATUS), 0);
+	poll_trust(&p);
+	assert_true(p.tls_required);
+	assert_false(namespace_requires_tls(tree()));
+	assert_int_equal(set_tls(TLS_REQUIRE), 0);
+	assert_true(namespace_requires_tls(tree()));
+}
+
+static void a_restricted_token_stores_the_policy(void **state ATTR_UNUSED)
+{
+	assert_false(namespace_requires_tls(tree()));
+	assert_int_equal(create(1, "/a"), 0);
+	assert_true(namespace_requires_tls(tree()));
 }
 
 static void a_retry_gets_the_same_token(void **state ATTR_UNUSED)
@@ -198,7 +222,6 @@ static void large_tokens_are_listed_in_pages(void **state ATTR_UNUSED)
 
 	for (size_t i = 0; i < TOKEN_PATHS_BYTES; i++)
 		path[i] = i % 100 ? 'x' : '/';
-	assert_int_equal(set_tls(TLS_REQUIRE), 0);
 	for (uint64_t i = 1; i <= 300; i++)
 		assert_int_equal(create(i, path), 0);
 	do {
@@ -212,7 +235,9 @@ static void large_tokens_are_listed_in_pages(void **state ATTR_UNUSED)
 	assert_int_equal(n, 300);
 }
 
-TEST_MAIN(TEST_OLD(refusals_keep_the_rollback),
+TEST_MAIN(TEST_WITH(bad_requests_are_refused),
+	  TEST_WITH(tls_is_required_whatever_is_stored),
+	  TEST_WITH(a_restricted_token_stores_the_policy),
 	  TEST_WITH(a_retry_gets_the_same_token),
 	  TEST_WITH(a_revocation_wakes_pollers_and_a_join_does_not),
 	  TEST_WITH(a_poll_ends_with_the_master),

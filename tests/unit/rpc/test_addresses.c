@@ -10,6 +10,7 @@
 #include "lib/rpc_pair.h"
 #include "rpc/method.h"
 #include "rpc/socket.h"
+#include "security/credential.h"
 
 static struct fixture {
 	struct rpc_pair pair; /* for its loop and key */
@@ -18,6 +19,7 @@ static struct fixture {
 		char address[300];
 		int calls;
 	} servers[2];
+	struct credential *foreign; /* of another cluster, or NULL */
 	struct rpc_client *client;
 	struct rpc_pending call;
 	int done, code;
@@ -38,6 +40,8 @@ static int teardown(void **state ATTR_UNUSED)
 		if (f.servers[i].rpc)
 			rpc_server_close(f.servers[i].rpc);
 	rpc_pair_close(&f.pair);
+	if (f.foreign)
+		credential_free(f.foreign);
 	return 0;
 }
 
@@ -50,12 +54,13 @@ static void serve_open(void *role, struct rpc_call *call,
 
 /* Listens on the server's `address` if that is set, or else on a free port. */
 static struct server *start(int i, enum rpc_role role, uint64_t node,
-			    const uint8_t *key)
+			    struct credential *credential)
 {
 	static const rpc_handler handlers[] = { [WORKER_CALL_open] =
 							serve_open };
 	const struct rpc_identity me = { .role = role,
-					 .key = key,
+					 .key = f.pair.key,
+					 .credential = credential,
 					 .node = node };
 	struct server *s = &f.servers[i];
 	const struct rpc_service service = {
@@ -79,7 +84,8 @@ static void connect_to(const char *first, const char *second,
 		       enum rpc_role role, uint64_t node)
 {
 	const struct rpc_identity me = { .role = RPC_CLIENT,
-					 .key = f.pair.key };
+					 .key = f.pair.key,
+					 .credential = f.pair.credential };
 	char list[700];
 
 	snprintf(list, sizeof(list), "%s,%s", first, second);
@@ -115,8 +121,8 @@ static void is_unavailable(const struct server *wrong, const char *words)
 
 static void another_worker_gets_no_call(void **state ATTR_UNUSED)
 {
-	const struct server *wrong = start(0, RPC_WORKER, 1, f.pair.key);
-	const struct server *right = start(1, RPC_WORKER, 2, f.pair.key);
+	const struct server *wrong = start(0, RPC_WORKER, 1, f.pair.credential);
+	const struct server *right = start(1, RPC_WORKER, 2, f.pair.credential);
 
 	connect_to(wrong->address, "", RPC_WORKER, 2);
 	is_unavailable(wrong, "another worker has this address");
@@ -131,8 +137,9 @@ static void another_worker_gets_no_call(void **state ATTR_UNUSED)
 static void simultaneous_connections_use_the_first_address(
 	void **state ATTR_UNUSED)
 {
-	const struct server *first = start(0, RPC_WORKER, 1, f.pair.key);
-	const struct server *second = start(1, RPC_WORKER, 1, f.pair.key);
+	const struct server *first = start(0, RPC_WORKER, 1, f.pair.credential);
+	const struct server *second =
+		start(1, RPC_WORKER, 1, f.pair.credential);
 	struct rpc_client *clients[4];
 	struct rpc_pending calls[4] = { 0 };
 
@@ -167,32 +174,24 @@ static void an_address_that_has_refused_stays_first(void **state ATTR_UNUSED)
 {
 	const struct server *first = &f.servers[0];
 	const int fd = refuse_at(f.servers[0].address);
-	const struct server *second = start(1, RPC_WORKER, 1, f.pair.key);
+	const struct server *second =
+		start(1, RPC_WORKER, 1, f.pair.credential);
 
 	connect_to(first->address, second->address, RPC_WORKER, 1);
 	assert_int_equal(call(), 0);
-	start(0, RPC_WORKER, 1, f.pair.key);
+	start(0, RPC_WORKER, 1, f.pair.credential);
 	close(fd);
 	connect_to(first->address, second->address, RPC_WORKER, 1);
 	assert_int_equal(call(), 0);
 	assert_int_equal(first->calls, 1);
 }
 
-static void a_worker_of_the_last_release_is_not_mistaken(
-	void **state ATTR_UNUSED)
-{
-	const struct server *old = start(0, RPC_WORKER, 0, f.pair.key);
-
-	connect_to(old->address, "", RPC_WORKER, 2);
-	is_unavailable(old, "another worker has this address");
-	connect_to(old->address, "", RPC_WORKER, 0);
-	assert_int_equal(call(), 0);
-}
-
 static void masters_and_workers_are_not_mistaken(void **state ATTR_UNUSED)
 {
-	const struct server *master = start(0, RPC_MASTER, 1, f.pair.key);
-	const struct server *worker = start(1, RPC_WORKER, 1, f.pair.key);
+	const struct server *master =
+		start(0, RPC_MASTER, 1, f.pair.credential);
+	const struct server *worker =
+		start(1, RPC_WORKER, 1, f.pair.credential);
 
 	connect_to(master->address, "", RPC_WORKER, 0);
 	is_unavailable(master, "a master has this address, not a worker");
@@ -201,21 +200,25 @@ static void masters_and_workers_are_not_mistaken(void **state ATTR_UNUSED)
 }
 
 /* A wrong key ends a call for good, but another cluster's worker must not. */
-static void only_the_right_worker_can_refuse(void **state ATTR_UNUSED)
+static void a_foreign_worker_is_only_unavailable(void **state ATTR_UNUSED)
 {
 	static const uint8_t other_key[32] = { 0xee };
-	const struct server *s = start(0, RPC_WORKER, 1, other_key);
+	const struct server *s;
 
+	assert_int_equal(
+		credential_from_key(&f.foreign, other_key, NULL, NULL, NULL),
+		0);
+	s = start(0, RPC_WORKER, 1, f.foreign);
 	connect_to(s->address, "", RPC_WORKER, 2);
 	is_unavailable(s, "another worker has this address");
 	connect_to(s->address, "", RPC_WORKER, 1);
-	assert_int_equal(call(), -EACCES);
+	is_unavailable(s, "the cluster keys do not match");
 }
 
 static void an_advertised_host_gets_the_listen_port(void **state ATTR_UNUSED)
 {
 	const char *const configured[] = { "nat", "[fd00::1]:5", NULL };
-	const struct server *s = start(0, RPC_WORKER, 1, f.pair.key);
+	const struct server *s = start(0, RPC_WORKER, 1, f.pair.credential);
 	char list[RPC_ADDRESSES_LEN], expected[400];
 
 	rpc_server_addresses(s->rpc, NULL, list);
@@ -258,7 +261,6 @@ TEST_MAIN(TEST_WITH(a_resolver_is_freed_during_lookups),
 	  TEST_WITH(another_worker_gets_no_call),
 	  TEST_WITH(simultaneous_connections_use_the_first_address),
 	  TEST_WITH(an_address_that_has_refused_stays_first),
-	  TEST_WITH(a_worker_of_the_last_release_is_not_mistaken),
 	  TEST_WITH(masters_and_workers_are_not_mistaken),
-	  TEST_WITH(only_the_right_worker_can_refuse),
+	  TEST_WITH(a_foreign_worker_is_only_unavailable),
 	  TEST_WITH(an_advertised_host_gets_the_listen_port))

@@ -511,7 +511,7 @@ static void loops_send_every_byte_in_its_place(void **state ATTR_UNUSED)
 {
 	struct rpc_pair *p = &f.pair;
 	/* TLS copies each byte several times, which sanitizers make slow. */
-	const int reads = p->credential ? 200 : 600;
+	const int reads = p->kind == PAIR_TCP ? 200 : 600;
 	struct rpc_client *c[CLIENTS];
 
 	spread(CLIENTS - 1);
@@ -840,9 +840,7 @@ static void bulk_data_counts_as_a_ping(void **state ATTR_UNUSED)
 }
 
 #define SIMULATED(fn) PAIR_TEST(fn, PAIR_SIM, "(simulated)")
-#define REAL(fn)                                                              \
-	PAIR_TEST(fn, PAIR_TCP, "(tcp)"), PAIR_TEST(fn, PAIR_UNIX, "(unix)"), \
-		ON_TLS(fn)
+#define REAL(fn)      PAIR_TEST(fn, PAIR_UNIX, "(unix)"), ON_TLS(fn)
 
 TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  ON_ALL(a_bundle_keeps_its_place),
@@ -854,9 +852,9 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  SIMULATED(bulk_data_counts_as_a_ping),
 	  SIMULATED(an_old_server_gets_plain_calls),
 	  REAL(connections_stay_if_the_pool_takes_no_job),
-	  PAIR_TEST(a_deferred_reply_follows_its_connection, PAIR_TLS, "(tls)"),
+	  PAIR_TEST(a_deferred_reply_follows_its_connection, PAIR_TCP, "(tcp)"),
 	  REAL(a_deferred_reply_outlives_its_connection),
-	  PAIR_TEST(a_full_session_is_read_no_further, PAIR_TLS, "(tls)"),
+	  PAIR_TEST(a_full_session_is_read_no_further, PAIR_TCP, "(tcp)"),
 	  PAIR_TEST(another_loop_passes_descriptors, PAIR_UNIX, "(unix)"),
 	  REAL(other_loops_carry_written_data),
 	  PAIR_TEST(a_call_keeps_its_slot_until_it_is_answered, PAIR_UNIX,
@@ -865,7 +863,7 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  PAIR_TEST(a_limit_on_file_sizes_leaves_the_socket, PAIR_UNIX,
 		    "(unix)"),
 	  SIMULATED(a_position_must_name_a_call_in_a_slot),
-	  PAIR_TEST(the_server_sees_a_slow_frame_arrive, PAIR_TLS, "(tls)"),
+	  PAIR_TEST(the_server_sees_a_slow_frame_arrive, PAIR_TCP, "(tcp)"),
 	  REAL(loops_send_every_byte_in_its_place),
 	  REAL(loops_work_in_parallel), REAL(no_offer_is_sent_after_a_close),
 	  REAL(a_reply_before_a_close_arrives))

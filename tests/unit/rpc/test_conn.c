@@ -13,7 +13,7 @@
 #include "rpc/handshake.h"
 #include "rpc/method.h"
 #include "runtime/report/metrics.h"
-#include "runtime/secrets/secret.h"
+#include "security/credential.h"
 
 /* The other end of a connection, which sends what it likes. */
 struct raw {
@@ -29,6 +29,7 @@ static struct fixture {
 	struct rpc_pair pair;
 	struct raw raw;
 	struct listener *listener;
+	struct credential *foreign; /* of another cluster, or NULL */
 	struct rpc_pending call;
 	struct rpc_peer peer;
 	int done, code;
@@ -87,6 +88,8 @@ static int teardown(void **state ATTR_UNUSED)
 	if (f.raw.connection && !f.raw.closed)
 		f.pair.client_loop->transport->ops->close(f.raw.connection);
 	rpc_pair_close(&f.pair);
+	if (f.foreign)
+		credential_free(f.foreign);
 	return 0;
 }
 
@@ -119,6 +122,22 @@ static void says(const char *text)
 
 /* ---- the handshake ---- */
 
+static void take_key(struct rpc_identity *me)
+{
+	me->key = NULL;
+	me->credential = NULL;
+}
+
+static void give_client_another_key(void)
+{
+	static const uint8_t other[32] = { 1 };
+
+	assert_int_equal(
+		credential_from_key(&f.foreign, other, NULL, NULL, NULL), 0);
+	f.pair.client_me.key = other;
+	f.pair.client_me.credential = f.foreign;
+}
+
 static void both_hold_the_key(void **state)
 {
 	rpc_pair_start(&f.pair, &service);
@@ -132,10 +151,9 @@ static void both_hold_the_key(void **state)
 
 static void another_key_is_refused_over_tcp(void **state)
 {
-	uint8_t other[32] = { 1 };
 	bool local = PAIR_KIND(state) != PAIR_TCP;
 
-	f.pair.client_me.key = other;
+	give_client_another_key();
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call(), local ? 0 : -EACCES);
 	if (!local)
@@ -146,7 +164,7 @@ static void a_client_without_a_key_is_refused_over_tcp(void **state)
 {
 	bool local = PAIR_KIND(state) != PAIR_TCP;
 
-	f.pair.client_me.key = NULL;
+	take_key(&f.pair.client_me);
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call(), local ? 0 : -EACCES);
 	if (!local)
@@ -157,7 +175,7 @@ static void a_server_without_a_key_refuses_over_tcp(void **state)
 {
 	bool local = PAIR_KIND(state) != PAIR_TCP;
 
-	f.pair.server_me.key = NULL;
+	take_key(&f.pair.server_me);
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call(), local ? 0 : -EACCES);
 	if (!local)
@@ -214,7 +232,7 @@ static void another_user_without_the_key_is_refused(void **state)
 {
 	if (PAIR_KIND(state) != PAIR_UNIX || geteuid() != 0)
 		return;
-	f.pair.client_me.key = NULL;
+	take_key(&f.pair.client_me);
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call_as_nobody(), -EACCES);
 	says("the client has no cluster key to authenticate with");
@@ -222,14 +240,12 @@ static void another_user_without_the_key_is_refused(void **state)
 
 static void another_user_with_another_key_is_refused(void **state)
 {
-	uint8_t other[32] = { 1 };
-
 	if (PAIR_KIND(state) != PAIR_UNIX || geteuid() != 0)
 		return;
-	f.pair.client_me.key = other;
+	give_client_another_key();
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call_as_nobody(), -EACCES);
-	says("refused this client: the cluster keys do not match");
+	says("the cluster keys do not match");
 }
 
 static void another_user_may_prove_the_key(void **state)
@@ -359,23 +375,6 @@ static void raw_hello(uint32_t version)
 	raw_say(FRAME_HELLO, 0, hello, len);
 }
 
-/* What others want besides: the proof that belongs to our hello. */
-static void raw_proof(const uint8_t *hello, size_t len)
-{
-	uint8_t said[6 + 2 * CONN_HELLO_MAX] = "client", key[SECRET_KEY_LEN];
-	uint8_t proof[3 + 32] = "\x91\xc4\x20";
-	uint32_t header, payload;
-	struct envelope e;
-
-	frame_get_lengths(f.raw.in, &header, &payload);
-	assert_int_equal(envelope_get(&e, f.raw.in + FRAME_LENGTHS, header), 0);
-	memcpy(said + 6, hello, len);
-	memcpy(said + 6 + len, e.body, e.body_len);
-	secret_derive(f.pair.key, "handshake", key);
-	secret_mac(key, said, 6 + len + e.body_len, proof + 3);
-	raw_say(FRAME_PROOF, 0, proof, sizeof(proof));
-}
-
 /* The server ends that connection and serves others as before. */
 static void is_cut(void)
 {
@@ -392,30 +391,68 @@ static void is_cut_as_bad(void)
 	assert_int_equal(metric_value(METRIC_bad_frames), f.bad_frames);
 }
 
-static void another_version_is_refused_with_a_reason(void **state ATTR_UNUSED)
+static void is_refused(uint32_t code, const char *reason)
 {
 	struct envelope e;
 	struct failure failure;
 	msgpack_zone zone;
 	uint32_t header, payload;
 
-	rpc_pair_start(&f.pair, &service);
-	raw_connect();
-	raw_hello(99);
 	rpc_pair_run(&f.pair, &f.raw.closed, 1);
 	frame_get_lengths(f.raw.in, &header, &payload);
 	assert_int_equal(header + FRAME_LENGTHS, f.raw.n_in);
 	assert_int_equal(envelope_get(&e, f.raw.in + FRAME_LENGTHS, header), 0);
 	assert_int_equal(e.kind, FRAME_REFUSED);
-	assert_int_equal(e.number, EPROTO);
+	assert_int_equal(e.number, code);
 	msgpack_zone_init(&zone, 256);
 	assert_int_equal(
 		failure_decode(&failure, e.body, e.body_len, &zone, NULL), 0);
-	assert_memory_equal(failure.message.ptr,
-			    "incompatible protocol versions: 99 to 99 offered, "
-			    "1 to 1 supported",
-			    failure.message.len);
+	assert_int_equal(failure.message.len, strlen(reason));
+	assert_memory_equal(failure.message.ptr, reason, failure.message.len);
 	msgpack_zone_destroy(&zone);
+}
+
+static void another_version_is_refused_with_a_reason(void **state ATTR_UNUSED)
+{
+	rpc_pair_start(&f.pair, &service);
+	raw_connect();
+	raw_hello(99);
+	is_refused(EPROTO, "incompatible protocol versions: 99 to 99 offered, "
+			   "1 to 2 supported");
+}
+
+/* Releases up to 0.9.0 have only version 1, and refuse a higher `oldest`. */
+static void version_1_is_accepted_and_offered(void **state ATTR_UNUSED)
+{
+	msgpack_zone *zone = msgpack_zone_new(256);
+	uint32_t header, payload;
+	struct envelope e;
+	struct hello hello;
+
+	rpc_pair_start(&f.pair, &service);
+	raw_connect();
+	raw_hello(1);
+	frame_get_lengths(f.raw.in, &header, &payload);
+	assert_int_equal(envelope_get(&e, f.raw.in + FRAME_LENGTHS, header), 0);
+	assert_int_equal(e.kind, FRAME_HELLO);
+	assert_int_equal(hello_decode(&hello, e.body, e.body_len, zone, NULL),
+			 0);
+	assert_true(hello.oldest == 1 && hello.version == 2 && hello.tls);
+	msgpack_zone_free(zone);
+}
+
+/* Even from the server's own user. */
+static void a_hello_without_tls_is_refused(void **state ATTR_UNUSED)
+{
+	uint8_t hello[CONN_HELLO_MAX];
+	const size_t len = make_hello(hello);
+
+	rpc_pair_start(&f.pair, &service);
+	raw_connect();
+	hello[0] -= 9; /* Release 0.1.0 lacks the last nine fields. */
+	raw_say(FRAME_HELLO, 0, hello, len - 9);
+	is_refused(EACCES, "the client runs release 0.2.0 or older, which has "
+			   "no TLS: upgrade it to 0.9.0 or later");
 }
 
 static void a_peer_that_says_nothing_is_let_go(void **state)
@@ -475,7 +512,7 @@ static void noise_before_the_hello_ends_that_connection(
 		{ "\0\0\0\5\0\0\0\0\x95\1\0\0\0", 13 }, /* no body */
 		{ "\0\0\0\6\0\0\0\0\x95\1\0\0\0\xc1", 14 },
 		{ "\0\0\0\6\0\0\0\0\x95\4\1\1\0\x90", 14 },   /* a call */
-		{ "\0\0\0\6\0\0\0\0\x95\2\0\0\0\x90", 14 },   /* a proof */
+		{ "\0\0\0\6\0\0\0\0\x95\2\0\0\0\x90", 14 },   /* unknown */
 		{ "\0\0\0\6\0\0\0\1\x95\1\0\0\0\x90\0", 15 }, /* payload */
 	};
 	size_t i;
@@ -498,7 +535,6 @@ static void noise_after_the_hello_ends_that_connection(void **state)
 		uint32_t payload;
 	} noise[] = {
 		{ FRAME_HELLO, 0, "\x90", 1, 0 },
-		{ FRAME_PROOF, 0, "\x90", 1, 0 },
 		{ FRAME_REPLY, 0, "\x90", 1, 0 },
 		{ FRAME_REPLY, 0, "\x90", 1, 100 },
 		{ FRAME_NOTICE, 1, "\x90", 1, 0 },
@@ -607,8 +643,6 @@ static uint64_t reply_flags(const uint8_t *hello, size_t len, uint16_t n)
 
 	raw_connect();
 	raw_say(FRAME_HELLO, 0, hello, len);
-	if (f.pair.kind == PAIR_TCP)
-		raw_proof(hello, len);
 	before = f.raw.n_in;
 	raw_say(FRAME_CALL, WORKER_CALL_explain, request, sizeof(request));
 	for (i = 0; i < 1000 && f.raw.n_in < before + 100; i++)
@@ -623,20 +657,25 @@ static uint64_t reply_flags(const uint8_t *hello, size_t len, uint16_t n)
 	return e.extra;
 }
 
-static void long_replies_are_compressed_for_who_is_away_and_knows_that(
-	void **state)
+static void assert_long_replies_have(uint64_t flags)
 {
-	const bool away = PAIR_KIND(state) == PAIR_TCP;
 	uint8_t hello[CONN_HELLO_MAX];
-	size_t len = make_hello(hello);
+	const size_t len = make_hello(hello);
 
 	rpc_pair_start(&f.pair, &service);
-	assert_int_equal(reply_flags(hello, len, 20000),
-			 away ? FRAME_COMPRESSED : 0);
+	assert_int_equal(reply_flags(hello, len, 20000), flags);
 	assert_int_equal(reply_flags(hello, len, 100), 0);
-	/* As version 0.1.0 says it, which has nine fields less. */
-	hello[0] -= 9;
-	assert_int_equal(reply_flags(hello, len - 9, 20000), 0);
+}
+
+static void long_replies_are_compressed_over_tcp(void **state ATTR_UNUSED)
+{
+	strcpy(f.pair.address, "worker:1");
+	assert_long_replies_have(FRAME_COMPRESSED);
+}
+
+static void local_replies_are_not_compressed(void **state ATTR_UNUSED)
+{
+	assert_long_replies_have(0);
 }
 
 /* ---- a raw server ---- */
@@ -719,6 +758,8 @@ static void a_descriptor_that_does_not_come_fails_the_call(void **state)
 	says("the announced file descriptor is missing");
 }
 
+#define SIMULATED(fn) PAIR_TEST(fn, PAIR_SIM, "(simulated)")
+
 TEST_MAIN(ON_EACH(both_hold_the_key), ON_EACH(another_key_is_refused_over_tcp),
 	  ON_EACH(a_client_without_a_key_is_refused_over_tcp),
 	  ON_EACH(a_server_without_a_key_refuses_over_tcp),
@@ -729,6 +770,8 @@ TEST_MAIN(ON_EACH(both_hold_the_key), ON_EACH(another_key_is_refused_over_tcp),
 	  ON_EACH(another_user_with_another_key_is_refused),
 	  ON_EACH(another_user_may_prove_the_key),
 	  ON_EACH(another_version_is_refused_with_a_reason),
+	  SIMULATED(version_1_is_accepted_and_offered),
+	  ON_EACH(a_hello_without_tls_is_refused),
 	  ON_EACH(a_peer_that_says_nothing_is_let_go),
 	  ON_EACH(strangers_leave_room_for_who_has_the_key),
 	  ON_EACH(noise_before_the_hello_ends_that_connection),
@@ -737,7 +780,8 @@ TEST_MAIN(ON_EACH(both_hold_the_key), ON_EACH(another_key_is_refused_over_tcp),
 	  ON_EACH(a_frame_that_breaks_off_harms_nobody),
 	  ON_EACH(a_descriptor_for_the_server_is_refused),
 	  ON_EACH(a_ping_is_answered),
-	  ON_EACH(long_replies_are_compressed_for_who_is_away_and_knows_that),
+	  SIMULATED(long_replies_are_compressed_over_tcp),
+	  SIMULATED(local_replies_are_not_compressed),
 	  ON_EACH(a_reply_that_makes_no_sense_fails_the_call),
 	  ON_EACH(a_compressed_reply_is_read),
 	  ON_EACH(a_reply_that_is_compressed_badly_fails_the_call),

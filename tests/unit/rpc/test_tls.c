@@ -99,13 +99,6 @@ static int setup(void **state)
 	f.file = memfd_create("content", MFD_CLOEXEC);
 	assert_int_equal(write(f.file, f.content, FILE_LEN), FILE_LEN);
 	rpc_pair_init(&f.pair, PAIR_KIND(state));
-	if (!f.pair.credential)
-		assert_int_equal(credential_from_key(&f.pair.credential,
-						     f.pair.key, NULL, NULL,
-						     NULL),
-				 0);
-	f.pair.server_me.credential = f.pair.credential;
-	f.pair.client_me.credential = f.pair.credential;
 	return 0;
 }
 
@@ -209,14 +202,13 @@ static void enroll(struct rpc_identity *me, enum principal_role role)
 }
 
 /* Changes the trust state of the end that has the cluster key. */
-static void set_trust(bool tls_required, uint64_t revoked)
+static void revoke_token(uint64_t revoked)
 {
 	msgpack_zone *zone = msgpack_zone_new(1024);
 	struct trust_state t;
 
 	describe_trust(zone, &t);
-	t.tls_required = tls_required;
-	t.revoked = (schema_u64_array){ &revoked, revoked != 0 };
+	t.revoked = (schema_u64_array){ &revoked, 1 };
 	credential_set_trust(f.pair.credential, &t);
 	msgpack_zone_free(zone);
 }
@@ -358,7 +350,7 @@ static void only_clear_payloads_are_readable(void **state ATTR_UNUSED)
 	assert_int_equal(call(FAILS), -ENOENT);
 	assert_string_equal(f.call.err.msg, NAME);
 	assert_reads();
-	assert_true(f.peer.has_key && !f.peer.old);
+	assert_true(f.peer.has_key);
 	assert_true(f.down.n > 2 * FILE_LEN);
 	assert_false(relay_saw(NAME));
 	assert_int_equal(relay_saw(CONTENT), f.pair.server_me.clear_payloads);
@@ -481,7 +473,7 @@ static void connections_outlive_the_cleanup_of_openssl(void **state)
 
 	if (child == 0) {
 		signal(SIGSEGV, SIG_DFL);
-		*state = (void *)PAIR_TLS;
+		*state = (void *)PAIR_TCP;
 		setup(state);
 		tempdir_remove(f.pair.dir);
 		start();
@@ -498,18 +490,20 @@ static void connections_outlive_the_cleanup_of_openssl(void **state)
 
 /* ---- negotiation ---- */
 
-static void stripping_tls_from_both_hellos_fails(void **state ATTR_UNUSED)
-{
-	f.up.change = f.down.change = strip_tls;
-	start_with_relay();
-	assert_fails(-EACCES, "the cluster keys do not match");
-}
-
-static void stripping_tls_from_the_first_hello_fails(void **state ATTR_UNUSED)
+static void a_client_without_tls_is_refused(void **state ATTR_UNUSED)
 {
 	f.up.change = strip_tls;
 	start_with_relay();
-	assert_fails(-EPROTO, "");
+	assert_fails(-EACCES, "refused this client: the client runs release "
+			      "0.2.0 or older, which has no TLS: upgrade it");
+}
+
+static void a_server_without_tls_is_refused(void **state ATTR_UNUSED)
+{
+	f.down.change = strip_tls;
+	start_with_relay();
+	assert_fails(-EACCES, "the worker runs release 0.2.0 or older, which "
+			      "has no TLS: upgrade it");
 }
 
 static void a_server_refuses_clear_text_before_tls(void **state ATTR_UNUSED)
@@ -575,63 +569,6 @@ static void a_stalled_handshake_does_not_delay_a_stop(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, 0);
 }
 
-/* ---- old releases, which are identities without a credential ---- */
-
-static void count_old(void *owner, const struct rpc_peer *peer, bool connected)
-{
-	assert_int_equal(peer->role, RPC_FUSE);
-	((int *)owner)[connected]++;
-}
-
-static void assert_old_peers(int connected, int recent)
-{
-	int n[2] = { 0 };
-
-	rpc_server_each_old_peer(f.pair.server, count_old, n);
-	assert_int_equal(n[1], connected);
-	assert_int_equal(n[0], recent);
-}
-
-static void an_old_client_is_served_until_tls_is_required(
-	void **state ATTR_UNUSED)
-{
-	f.pair.client_me.credential = NULL;
-	f.pair.client_me.role = RPC_FUSE;
-	start();
-	assert_reads();
-	assert_old_peers(1, 0);
-	set_trust(true, 0);
-	rpc_pair_run(&f.pair, &f.lost, 1);
-	assert_fails(-EACCES, "requires TLS, which the fuse's release lacks");
-	assert_old_peers(0, 1);
-
-	rpc_client_close(f.pair.client);
-	f.pair.client_me.credential = f.pair.credential;
-	f.pair.client = rpc_client_new(f.pair.client_loop, f.pair.address,
-				       &f.pair.client_me);
-	assert_reads();
-	assert_old_peers(0, 0);
-}
-
-static void an_old_server_is_used_until_tls_is_required(
-	void **state ATTR_UNUSED)
-{
-	f.pair.server_me.credential = NULL;
-	start();
-	assert_reads();
-	set_trust(true, 0);
-	rpc_pair_run(&f.pair, &f.lost, 1);
-	assert_fails(-EACCES, "requires TLS, which the worker's release lacks");
-}
-
-static void an_old_server_needs_the_cluster_key(void **state ATTR_UNUSED)
-{
-	f.pair.server_me.credential = NULL;
-	enroll(&f.pair.client_me, PRINCIPAL_CLIENT);
-	start();
-	assert_fails(-EACCES, "the worker's release has no TLS");
-}
-
 /* ---- principals ---- */
 
 static void another_cluster_key_is_refused(void **state ATTR_UNUSED)
@@ -687,7 +624,7 @@ static void a_server_drops_a_revoked_client(void **state ATTR_UNUSED)
 	start();
 	ask(f.pair.client, &f.call, HELD);
 	rpc_pair_run(&f.pair, &f.n_held, 1);
-	set_trust(false, TOKEN_ID);
+	revoke_token(TOKEN_ID);
 	rpc_pair_run(&f.pair, &f.done, 1);
 	assert_int_equal(f.code, -ECONNRESET);
 	assert_int_equal(rpc_call_principal(f.held[0])->token, TOKEN_ID);
@@ -703,7 +640,7 @@ static void a_client_drops_a_revoked_worker(void **state ATTR_UNUSED)
 	start();
 	rpc_client_expect(f.pair.client, RPC_WORKER, 0);
 	assert_reads();
-	set_trust(false, TOKEN_ID);
+	revoke_token(TOKEN_ID);
 	rpc_pair_run(&f.pair, &f.lost, 1);
 	assert_fails(-ENXIO, "was revoked");
 }
@@ -804,7 +741,7 @@ static void many_clients_connect_at_once(void **state ATTR_UNUSED)
 		rpc_client_close(clients[i]);
 }
 
-#define TCP(fn)  PAIR_TEST(fn, PAIR_TLS, "(tcp)")
+#define TCP(fn)  PAIR_TEST(fn, PAIR_TCP, "(tcp)")
 #define UNIX(fn) PAIR_TEST(fn, PAIR_UNIX, "(unix)")
 #define BOTH(fn) TCP(fn), UNIX(fn)
 
@@ -815,16 +752,13 @@ TEST_MAIN(TEST(connections_outlive_the_cleanup_of_openssl),
 	  ON_TLS(a_cancelled_payload_is_skipped),
 	  TCP(buffered_calls_are_read_after_a_pause),
 	  TCP(a_forked_child_leaves_the_connection_alone),
-	  TCP(stripping_tls_from_both_hellos_fails),
-	  TCP(stripping_tls_from_the_first_hello_fails),
+	  TCP(a_client_without_tls_is_refused),
+	  TCP(a_server_without_tls_is_refused),
 	  TCP(a_server_refuses_clear_text_before_tls),
 	  TCP(a_client_refuses_clear_text_before_tls),
 	  TCP(a_revocation_in_clear_text_is_not_believed),
 	  TCP(a_stalled_handshake_does_not_delay_a_stop),
 	  UNIX(tcp_cannot_be_relayed_to_a_unix_socket),
-	  BOTH(an_old_client_is_served_until_tls_is_required),
-	  TCP(an_old_server_is_used_until_tls_is_required),
-	  TCP(an_old_server_needs_the_cluster_key),
 	  TCP(another_cluster_key_is_refused),
 	  BOTH(a_client_has_the_rights_of_its_certificate),
 	  TCP(a_worker_cannot_act_as_a_master),

@@ -5,9 +5,9 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "lib/rpc_pair.h"
-#include "rpc/conn.h"
 #include "runtime/secrets/throttle.h"
 #include "security/credential.h"
 
@@ -55,8 +55,7 @@ static int setup(void **state)
 
 	memset(&f, 0, sizeof(f));
 	rpc_pair_init(&f.pair, PAIR_KIND(state));
-	if (f.pair.credential)
-		credential_accept_psk(f.pair.credential, find_psk, NULL);
+	credential_accept_psk(f.pair.credential, find_psk, NULL);
 	rpc_pair_start(&f.pair, &service);
 	return 0;
 }
@@ -171,42 +170,39 @@ static void right_keys_are_never_throttled(void **state ATTR_UNUSED)
 	assert_int_equal(f.checked, CROWD);
 }
 
-static void on_nothing(void *owner ATTR_UNUSED)
-{
-}
-
-static void on_pool_idle(struct out_pool *pool ATTR_UNUSED)
-{
-}
-
-static void on_closed(void *owner ATTR_UNUSED, int code,
-		      const struct err *err ATTR_UNUSED)
-{
-	f.code = code;
-	f.done++;
-}
-
-/* An ordinary client would check the server's proof and leave.  This one takes
- * its connection for a unix socket, so it waits for the server's verdict. */
-static int guess_cluster_key(void)
+/* A client with another cluster's key would refuse the server and leave.  This
+ * one trusts the server, so it waits for the verdict on its own certificate. */
+static int connect_with_foreign_certificate(void)
 {
 	static const uint8_t key[SECRET_KEY_LEN] = "of another cluster";
-	static const struct rpc_identity me = { .role = RPC_CLIENT,
-						.key = key };
-	static const struct conn_ops ops = { .ready = on_nothing,
-					     .closed = on_closed };
-	struct transport *t = f.pair.client_loop->transport;
-	struct out_pool pool;
-	struct conn c;
+	const struct principal p = { .role = PRINCIPAL_CLIENT,
+				     .name = { "host", 4 },
+				     .token = 1 };
+	struct rpc_identity me = { .role = RPC_CLIENT,
+				   .credential = credential_new() };
+	struct enroll_reply reply = { .now_ms = (uint64_t)time(NULL) * 1000,
+				      .trust.version = 1 };
+	uint8_t public_key[CREDENTIAL_PUBLIC_KEY_LEN];
+	msgpack_zone *zone = msgpack_zone_new(1024);
+	struct credential *foreign;
+	int code;
 
-	f.done = 0;
-	out_pool_init(&pool, on_pool_idle);
-	conn_init(&c, f.pair.client_loop, t->ops->connect(t, f.pair.address),
-		  NULL, "unix:pretended", &me, &pool, &ops, NULL);
-	rpc_pair_run(&f.pair, &f.done, 1);
-	conn_release(&c);
-	out_pool_close(&pool);
-	return f.code;
+	assert_int_equal(credential_from_key(&foreign, key, NULL, NULL, NULL),
+			 0);
+	credential_public_key(me.credential, public_key);
+	credential_describe_trust(f.pair.credential, zone, &reply.trust);
+	assert_int_equal(credential_issue(foreign, &p,
+					  (schema_bytes){ public_key,
+							  sizeof(public_key) },
+					  3600000, zone, &reply.chain, NULL),
+			 0);
+	assert_int_equal(credential_install(me.credential, &reply, NULL), 0);
+	code = connect_as(&me, 1);
+	rpc_pair_settle(&f.pair);
+	credential_free(me.credential);
+	credential_free(foreign);
+	msgpack_zone_free(zone);
+	return code;
 }
 
 static void wrong_cluster_keys_are_refused_slowly(void **state ATTR_UNUSED)
@@ -214,15 +210,15 @@ static void wrong_cluster_keys_are_refused_slowly(void **state ATTR_UNUSED)
 	const uint64_t start_ms = now_ms(), tries = THROTTLE_ACCOUNT_BURST + 2;
 
 	for (uint64_t i = 0; i < tries; i++)
-		assert_int_equal(guess_cluster_key(), -EACCES);
+		assert_int_equal(connect_with_foreign_certificate(), -EACCES);
 	assert_true(tries <= allowed_since(start_ms));
 	assert_int_equal(connect_as(&f.pair.client_me, 1), 0);
 }
 
-#define TLS(fn) PAIR_TEST(fn, PAIR_TLS, "(tls)")
+#define TLS(fn) PAIR_TEST(fn, PAIR_TCP, "(tcp)")
 TEST_MAIN(TLS(parallel_guesses_share_one_budget),
 	  TLS(a_throttled_client_is_told_to_retry),
 	  TLS(unknown_names_do_not_lock_out_a_known_one),
 	  TLS(a_strong_key_is_never_locked_out),
 	  TLS(right_keys_are_never_throttled),
-	  PAIR_TEST(wrong_cluster_keys_are_refused_slowly, PAIR_TCP, "(tcp)"))
+	  TLS(wrong_cluster_keys_are_refused_slowly))

@@ -669,7 +669,7 @@ static void *use_credential(void *arg)
 
 	pthread_barrier_wait(&user->started);
 	while (!__atomic_load_n(&user->stop, __ATOMIC_RELAXED))
-		credential_requires_tls(f.master);
+		credential_trust_version(f.master);
 	return NULL;
 }
 

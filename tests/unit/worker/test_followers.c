@@ -73,6 +73,7 @@ static void follower_begin(void)
 		rpc_server_new(follower.loop, &service, &f.master_identity);
 	assert_int_equal(
 		rpc_server_listen(follower.server, FOLLOWER, NULL, NULL), 0);
+	rpc_server_set_node(follower.server, 2);
 }
 
 static void follower_end(void)

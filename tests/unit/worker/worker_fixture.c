@@ -404,8 +404,9 @@ int setup(void **state ATTR_UNUSED)
 			      .block_size = 256 * MIB,
 			      .evictor = "lru" };
 	f.identity = (struct rpc_identity){ .role = RPC_CLIENT, .key = key };
-	f.master_identity =
-		(struct rpc_identity){ .role = RPC_MASTER, .key = key };
+	f.master_identity = (struct rpc_identity){ .role = RPC_MASTER,
+						   .key = key,
+						   .node = 1 };
 	f.loop = sim_new();
 	f.master_loop = sim_new_beside(f.loop);
 	f.net = sim_net_new(1);

@@ -1,6 +1,6 @@
 /*
  * Queries for the join tokens and identities (wire/tokens.h) that the namespace
- * stores, and for whether TLS is required.
+ * stores, and for the stored TLS policy.
  *
  * A subject is forgotten once no process can accept a certificate of it any
  * more, and SUBJECT_MARGIN_MS later.  A token that still admits hosts is never
@@ -39,6 +39,8 @@ void namespace_each_revoked(const struct namespace *ns,
 			    void (*each)(void *owner, uint64_t id),
 			    void *owner);
 
+/* Decides only whether a record may create a restricted token.  Connections
+ * need TLS in any case. */
 bool namespace_requires_tls(const struct namespace *ns);
 
 /* Returns a number that changes with each revocation, and with
