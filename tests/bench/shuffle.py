@@ -22,20 +22,14 @@ from scale_cluster import DIR_FILES, ScaleCluster
 from scale_events import KEYS as SCALE_KEYS
 from scale_job import Job
 from scale_meter import names_of
-from systems import Acached, available
+from systems import RELEASES, available
 
 TITLE = "A global shuffle: the leader's CPU time and calls for one epoch"
 KEYS = SCALE_KEYS
 ONCE = True
+OURS, OLD = RELEASES
 WORKERS, FIRST, SAMPLE = 4, 100, 100
 KNOWN, UNLISTED, LATER = "names known", "names not listed", "later epoch"
-
-
-class Unshared(Acached):
-    """The last release whose leader serves all names."""
-
-    name = "acached 0.5.0"
-    program = "acached-0.5.0"
 
 
 class SampledJob(Job):
@@ -92,7 +86,7 @@ def epochs(world, c, system, sizes):
         if nodes != c.nodes:
             continue
         yield make_row(job, system, UNLISTED, unlisted, reads)
-        if system is Acached:
+        if system is OURS:
             yield make_row(job, system, LATER, job.look_up(2),
                            job.read_sample(2))
 
@@ -103,23 +97,23 @@ def bench(world):
     trees = {"read%d" % nodes: (-(-dirs // SAMPLE), DIR_FILES)
              for nodes in world.sizes.nodes} | {"data": (dirs, DIR_FILES)}
     rows = []
-    for system in available(world, (Acached, Unshared)):
+    for system in available(world, RELEASES):
         with contextlib.closing(ScaleCluster(world, large, 1, trees)) as c:
-            if system is Unshared:
+            if system is OLD:
                 c.cluster.program = shutil.which(system.program)
             rows += epochs(world, c, system,
-                           world.sizes.nodes if system is Acached else [large])
+                           world.sizes.nodes if system is OURS else [large])
 
-    def row(case, nodes=large, system=Acached):
+    def row(case, nodes=large, system=OURS):
         return pick(rows, case=case, nodes=nodes, system=system.name)
 
     return rows, [
         target("CPU s, × that at %d nodes" % small,
                ratio(row(KNOWN), row(KNOWN, small), "CPU s"),
                1.5, True, case=KNOWN, nodes=large),
-        *(target("main thread, × that of " + Unshared.name,
-                 ratio(row(case), row(case, system=Unshared), "us per file"),
-                 limit, True, case=case, nodes=large)
-          for case, limit in ((KNOWN, 1 / 20), (UNLISTED, 1 / 5))),
+        *(target("main thread, × that of " + OLD.name,
+                 ratio(row(case), row(case, system=OLD), "us per file"),
+                 1.5, True, case=case, nodes=large)
+          for case in (KNOWN, UNLISTED)),
         target("calls", value(row(LATER), "calls"), 0, True, case=LATER,
                nodes=large)]

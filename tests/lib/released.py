@@ -30,15 +30,12 @@ import rgw
 STATES = os.path.join(acached.TOP, "tests", "state")
 RELEASE_0_9 = "a4345bb1"  # the last release with format 11
 PREVIOUS = RELEASE_0_9
-RELEASE_0_8 = "d5188cf6"  # Its jobs exceed their --cache-size.
-RELEASE_0_7 = "465326dc"  # the last release without the pool
-RELEASE_0_6 = "5f0e67af"  # the last release with format 9
+RELEASE_0_8 = "d5188cf6"  # the last release with format 10; only its state
 NEWEST_FORMAT = 12
 FINALIZED = "format 12: finalized; masters of 0.9.0 cannot read it\n"
 FINALIZED_IN_LOG = "to=0.9.0 format=12"
-# contrib/install-deps builds releases here.  CI has only PREVIOUS and
-# RELEASE_0_6, so a test that runs another needs the marker `full`.
-INSTALLED = sorted(pathlib.Path("/opt/acached-servers").glob("*release*"))
+# contrib/install-deps builds PREVIOUS here.  No test runs an older release.
+INSTALLED = pathlib.Path("/opt/acached-servers/previous_release")
 XATTRS = "--xattrs", "--xattrs-include=user.*"  # The pool has checksums there.
 KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
@@ -86,15 +83,15 @@ def build(top, log, *commands):
 
 def installed(commit):
     """The binary that contrib/install-deps has built, or None."""
-    for directory in INSTALLED:
-        versions = directory / "versions"
-        if versions.exists() and commit in versions.read_text().split():
-            return str(directory / "acached")
+    versions = INSTALLED / "versions"
+    if versions.exists() and commit in versions.read_text().split():
+        return str(INSTALLED / "acached")
     return None
 
 
 def program(commit):
     """Builds a release once.  Returns (its binary, "") or (None, a reason)."""
+    assert commit == PREVIOUS, "older releases have samples in tests/state"
     if found := installed(commit):
         return found, ""
     top = os.path.join(acached.TOP, "build", "released", commit)

@@ -75,8 +75,7 @@ CI_MODULES = (
 # pattern is searched in "FOLDER/MODULE.py::TEST[PARAMETERS]".
 LARGE = re.compile(r"test_hdfs\.py|test_webhdfs_matches_hdfs\.py|"
                    r"test_storages_write\.py::.*\[(azure|gcs|hdfs|minio)|"
-                   r"test_programs\.py::test_(?!rsync)|"
-                   r"test_release_0_3\.py")
+                   r"test_programs\.py::test_(?!rsync)")
 
 # The tests that also run with the sanitizers' builds of acached.
 THREADED = (

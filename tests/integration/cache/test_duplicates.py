@@ -6,7 +6,6 @@ import random
 
 import manifest
 import pytest
-import released
 import s3proxy
 from acached import forget_pages, s3_options, wait_for
 from scoped_tokens import restrict_mountpoints
@@ -17,15 +16,12 @@ KIB, MIB = 1 << 10, 1 << 20
 class Sharing:
     """The bucket is at /live, and the data set is its directory `set`."""
 
-    def __init__(self, cluster, bucket, *worker_options, old=None):
+    def __init__(self, cluster, bucket, *worker_options):
         self.cluster, self.bucket, self.proxy = cluster, bucket, bucket.proxy
         self.contents = {}
         cluster.master_node("--set", "block.size=4M")
         self.workers = [cluster.worker_node("w%d" % i, *worker_options)
-                        for i in range(2)]
-        new, cluster.program = cluster.program, old or cluster.program
-        self.workers.append(cluster.worker_node("w2", *worker_options))
-        cluster.program = new
+                        for i in range(3)]
         cluster.wait_workers(3)
         cluster.mount_s3("/live", bucket.name, self.proxy.endpoint,
                          "--writable")
@@ -220,25 +216,4 @@ def test_a_full_cache_keeps_what_is_not_copied_yet(cluster, bucket):
     assert cat.stdout == b"".join(s.contents[n] for n in names)
     cluster.wait_idle()
     assert s.total("evictions_total") > 50
-    assert s.gets() == []
-
-
-@pytest.mark.long
-@pytest.mark.timeout(900)
-def test_a_worker_of_0_3_0_supplies_its_files(cluster, bucket):
-    old, why = released.program("8b01c33d")
-    if not old:
-        pytest.skip(why)
-    s = Sharing(cluster, bucket, old=old)
-    s.put("small", 60)
-    s.read("live/set")
-    s.gets()
-    s.wait_cached("/live/set")
-    s.command("create", "/live/set", "/live/early")
-    assert "upgrade or decommission" in cluster.fs(
-        "snapshot", "mount", "/early", "/live/early", check=False).stderr
-    cluster.admin("decommission", max(cluster.workers()))
-    s.fuse = cluster.fuse_node("later")  # It knows the new set of workers.
-    s.snapshot("v1")
-    s.read("v1")
     assert s.gets() == []

@@ -3,12 +3,10 @@
 import json
 import os
 import random
-import shutil
 import signal
 import subprocess
 
 import pytest
-import released
 from acached import s3_options, wait_for
 from quorum import Masters
 
@@ -132,27 +130,3 @@ def test_several_masters(cluster, bucket, change):
 def test_a_bad_timeout_is_refused(cluster, timeout):
     assert cluster.admin("waitIdle", "--timeout", timeout,
                          check=False).returncode == 2
-
-
-@pytest.mark.long
-@pytest.mark.timeout(900)
-def test_older_processes_are_named(cluster, bucket):
-    old, why = released.program("b4a727e6")
-    if not old:
-        pytest.skip(why)
-    master, _ = start(cluster, bucket, 1)
-    new, cluster.program = cluster.program, old
-    cluster.worker_node("old")
-    cluster.program = new
-    p = cluster.admin("waitIdle", check=False)
-    assert (p.returncode, p.stdout) == (
-        3, "worker:2: not checked, because it runs an older release\n")
-
-    cluster.destroy()
-    shutil.rmtree(master.dir)
-    shutil.rmtree(cluster.state)
-    cluster.program = old
-    cluster.master_node()
-    cluster.program = new
-    p = cluster.admin("waitIdle", check=False)
-    assert p.returncode == 1 and "upgrade all masters" in p.stderr

@@ -4,13 +4,11 @@ IP addresses, and a new host may take over the name of an old one."""
 import json
 import os
 import shutil
-import signal
 
 import pytest
 
 import acached
 import hosts as virtual_hosts
-import released
 import released_quorum
 from quorum import Masters
 
@@ -68,12 +66,6 @@ def wait_in_step(masters, n=3):
              m.get("heard_ms", 2000) < 2000) for m in listed) and \
             any(m["role"] == "leader" for m in listed)
     acached.wait_for("%d masters are in step" % n, in_step, 90)
-
-
-def stop(node):
-    os.kill(node.pid, signal.SIGTERM)
-    assert node.started.process.wait(30) == 0
-    node.cluster.started.remove(node.started)
 
 
 @pytest.fixture
@@ -264,94 +256,3 @@ def test_a_replacement_can_continue_alone(named, tree):
     named.kill_all()
     named.start("third", "--alone")
     assert named.mounts() == {"/kept"}
-
-
-@pytest.fixture
-def run_release(cluster):
-    """run_release(True) starts further processes with release 0.2.0."""
-    release, why = released.program("080668f")
-    if not release:
-        pytest.skip(why)
-    this = cluster.program
-
-    def choose(old):
-        cluster.program = release if old else this
-    return choose
-
-
-@pytest.mark.long  # It builds the release.
-@pytest.mark.timeout(900)
-def test_a_rolling_upgrade_records_names_and_is_rolled_back(
-        named, run_release, tree):
-    def roll(old):
-        for name, node in named.nodes.items():
-            stop(node)
-            run_release(old)
-            named.start(name)
-            run_release(False)
-            wait_in_step(named)
-            named.write("/%s-%d" % (name, next(numbers)), tree[0])
-
-    numbers = iter(range(9))
-    run_release(True)
-    named.start_all()
-    run_release(False)
-    assert "node1:7000" not in named.members()
-    named.run("admin", "quorum", "transfer", "node2")
-    roll(old=False)
-    named.wait_recorded()
-    roll(old=True)
-    roll(old=False)
-    named.wait_recorded()
-    named.kill_all()
-    for host in named.hosts.all:
-        host.readdress()
-    for name in ("second", "third"):
-        named.start(name, wait=False)
-    wait_in_step(named, 2)
-    assert len(named.mounts()) == 9
-
-
-@pytest.mark.long  # It builds the release.
-@pytest.mark.timeout(900)
-@pytest.mark.parametrize("rotate", [False, True], ids=["new", "rotated"])
-@pytest.mark.parametrize("order", [("third", "second", "first"),
-                                   ("second", "first", "third"),
-                                   ("first", "third", "second")], ids="-".join)
-def test_a_named_quorum_of_the_release_returns_with_new_addresses(
-        named, run_release, tree, order, rotate):
-    run_release(True)
-    named.start_all()
-    named.write("/kept", tree[0])
-    ids = set(named.members().values())
-    for node in named.nodes.values():
-        stop(node)
-    run_release(False)
-    if rotate:
-        named.rotate_addresses()
-    else:
-        for host in named.hosts.all:
-            host.readdress()
-    for name in order:
-        join = () if name == "first" else ("--join", "node1:7000")
-        named.start(name, *join)
-    wait_in_step(named)
-    members = named.members()
-    assert sorted(members) == ["node1:7000", "node2:7000", "node3:7000"]
-    assert set(members.values()) == ids
-    assert named.mounts() == {"/kept"}
-
-
-@pytest.mark.long  # It builds the release.
-@pytest.mark.timeout(900)
-def test_a_named_master_replaces_a_member_of_the_release(named, run_release):
-    run_release(True)
-    named.start_all()
-    run_release(False)
-    named["third"].kill()
-    shutil.rmtree(named["third"].state)
-    named.start("third", "--join", "node1:7000")
-    acached.wait_for("node3 is listed by name",
-                     lambda: "node3:7000" in named.members(), 60)
-    wait_in_step(named)
-    assert len(named.members()) == 3

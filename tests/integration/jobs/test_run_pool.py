@@ -21,7 +21,6 @@ import acached
 import released
 from process import send
 
-full = pytest.mark.full
 KIB, MIB = 1 << 10, 1 << 20
 SIZES = [1, 4097, 128 * KIB, MIB, MIB + 1, 9 * MIB + 3] + [30 * KIB] * 20
 SHARED = "came from the caches of your other jobs"

@@ -16,7 +16,6 @@ from kubernetes_load import READERS, WRITERS, Load
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 
 NODE = kubernetes_cluster.FirstNode
-RELEASE_0_3 = "8b01c33d"
 
 
 @pytest.fixture
@@ -97,16 +96,8 @@ def test_the_node_of_a_master_is_replaced_with_host_network(node, bucket):
     assert node.job(release.claim, ["cat", "/data/x"]).wait_succeeded() == "x\n"
 
 
-@pytest.mark.parametrize("commit, reuse", [
-    (released.PREVIOUS, "--reuse-values"),
-    (released.RELEASE_0_8, "--reuse-values"),
-    (released.RELEASE_0_7, "--reuse-values"),
-    (released.RELEASE_0_6, "--reuse-values"),
-    ("e00690f1", "--reuse-values"),
-    ("b4a727e6", "--reuse-values"),
-    (RELEASE_0_3, "--reset-then-reuse-values"),
-    (RELEASE_0_3, "--reuse-values")])
-def test_an_upgrade_from_a_release(node, bucket, monkeypatch, commit, reuse):
+def test_an_upgrade_from_a_release(node, bucket, monkeypatch):
+    commit = released.PREVIOUS
     program = released.installed(commit)
     archive = subprocess.run(
         ["git", "-C", acached.TOP, "archive", commit, "contrib/helm",
@@ -135,9 +126,9 @@ def test_an_upgrade_from_a_release(node, bucket, monkeypatch, commit, reuse):
         release.acached("fs", "setWriteType", "/kept", "must_cache")
         job = node.job(release.claim).wait_ready()
         job.sh("echo x >/data/kept/x")
-        release.upgrade({"image.tag": kubernetes.FIRST_TAG}, reuse)
+        release.upgrade({"image.tag": kubernetes.FIRST_TAG}, "--reuse-values")
         release.wait_ready()
-        guard = node.pod_of("guard")
+        assert node.pod_of("guard")
         assert release.pod("worker").get()["spec"]["priorityClassName"] == \
             "system-node-critical"
         secret = node.get("Secret", "acached-key")
@@ -149,5 +140,3 @@ def test_an_upgrade_from_a_release(node, bucket, monkeypatch, commit, reuse):
         load.advance()
     load.verify_storage()
     assert release.acached("fs", "cat", "/kept/x") == "x\n"
-    if commit == RELEASE_0_3:
-        node.wait("the guard is removed", guard.is_gone)

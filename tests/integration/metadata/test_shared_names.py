@@ -11,7 +11,6 @@ import subprocess
 import pytest
 
 import joined
-import released
 from acached import wait_for
 from fileio import get, put
 from fuse_counters import wait_sessions
@@ -299,26 +298,6 @@ def test_permissions_and_scopes_hold(cluster, pair):
     os.chmod(pair.stored("c/d"), 0o700)
     cluster.fs("ls", "-f", "/ro/c")
     assert not nobody_finds("c/d/f00")
-
-
-@pytest.mark.full
-def test_workers_of_release_0_5_leave_names_to_the_leader(cluster):
-    old, why = released.program("e00690f1")
-    if not old:
-        pytest.skip(why)
-    new, cluster.program = cluster.program, old
-    nodes = Nodes(cluster, 1, 1)
-    cluster.program = new
-    nodes.restart_master()
-    nodes.readers += [cluster.fuse_node("new%d" % i) for i in range(FEW)]
-    nodes.mount_files()
-    reader, probes = nodes.readers[-1], iter(range(300))
-    wait_for("a call to the worker", lambda: os.stat(
-        reader.at("ro/probe/%d/x" % next(probes))) and
-        calls(reader, "fuse", "made")["names"], every=0.11)
-    assert_shows_storage(nodes, *nodes.readers)
-    cluster.worker_node("new")
-    change_and_check(nodes, b"second")
 
 
 @pytest.mark.full

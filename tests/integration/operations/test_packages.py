@@ -202,11 +202,17 @@ print(hashlib.sha256(acached.Cluster().read("/s3/file")).hexdigest())'""")
 
 
 def install_release(m, prefix):
-    """Installs 0.2.0 with its units, as its `make install` does."""
-    program, why = released.program("080668f")
-    if not program:
-        pytest.skip(why)
-    source = os.path.dirname(program) + "/contrib/systemd/"
+    """Installs the last release's binary with the units of 0.2.0, which have no
+    service account."""
+    program, why = released.program(released.PREVIOUS)
+    units = subprocess.run(
+        ["git", "-C", acached.TOP, "archive", "080668f", "contrib/systemd"],
+        capture_output=True, check=False)
+    if units.returncode or not program:
+        pytest.skip(why or "it needs the commit of 0.2.0")
+    subprocess.run(["tar", "-xC", m.root + "/root"], input=units.stdout,
+                   check=True)
+    source = m.root + "/root/contrib/systemd/"
     shutil.copy(program, m.root + prefix + "/bin/acached")
     for path in glob.glob(source + "*.service.in"):
         with open(path) as f:
@@ -241,8 +247,6 @@ def test_an_installation_of_0_2_0_keeps_running_as_root(
     assert "keeps running as root" in said
     if prefix == "/usr/local":
         m.sh(re.search(r"    rm .*\n.*", said)[0])
-    else:
-        assert "keeps running the previous version" in said
 
     m.reboot()
     assert users(m) == ["root"] * 3

@@ -53,3 +53,11 @@ def test_the_state_of_a_release_opens_without_loss(cluster, name, how):
     read_everything(cluster)
     assert directory_times(cluster) == times
     cluster.stop()
+
+
+def test_dropping_the_unlisted_cache_directory_of_0_3_0_is_reported(cluster):
+    """It may have unpersisted data."""
+    released.install_state(cluster, "8b01c33d", "stopped")
+    os.rename(cluster.state + "/worker/cache", cluster.dir + "/used")
+    cluster.start("--set", "worker.dirs=%s/other=1G" % cluster.dir)
+    assert "used other cache directories" in cluster.log_text()

@@ -5,7 +5,6 @@ import pytest
 
 import acached
 import released
-import released_quorum
 from quorum import Clients, Masters
 
 # These tests build other versions of acached.
@@ -14,7 +13,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 @pytest.fixture(scope="module")
 def old():
-    program, why = released.program("a02107b")
+    program, why = released.program(released.PREVIOUS)
     if not program:
         pytest.skip(why)
     return program
@@ -38,7 +37,7 @@ def test_released_roles_work_with_new_masters_until_they_are_replaced(
                for name in ("one", "two")]
     reading = start_old(cluster, old, cluster.fuse_node, "reading")
     acached.read_all(reading.at("data"), top)
-    masters.run("fs", "pin", "/data")  # These workers do not support pins.
+    masters.run("fs", "pin", "/data")
     assert "1 mounted, all reachable" in cluster.run(
         "admin", "doctor", "--master", cluster.master, check=False).stdout
     masters[masters.leader()].kill()
@@ -78,57 +77,3 @@ def test_masters_are_replaced_one_by_one_by_the_next_version_and_back(
     clients.history.read(masters.mounts)
     assert clients.history.faults() == []
     assert len(clients.history.adds) > 20
-
-
-def test_an_upgrade_is_rolled_back_until_it_is_finalized(cluster, rgw):
-    release, why = released.program("080668f")
-    if not release:
-        pytest.skip(why)
-    this = cluster.program
-    site = released_quorum.Site(cluster)
-    site.unpack("080668f", "stopped")
-    site.start_again()
-    released_quorum.fill_bucket(rgw)
-    site.run("fs", "updateMount", "/s3", "--option",
-             "s3.endpoint=" + rgw.endpoint)
-    files = released_quorum.files()
-    files["exclusive"] = b"new"
-    with open(site.top / "exclusive", "xb") as f:
-        f.write(files["exclusive"])
-    site.run("fs", "persist", "/s3/exclusive")
-    files["log"] += b" and by the new release"
-    with open(site.top / "log", "ab") as f:
-        f.write(b" and by the new release")
-    cluster.kill_tree()
-    acached.clear_mounts(cluster.dir)
-
-    cluster.program = release
-    site.start_again()
-    for name, content in files.items():
-        assert (site.top / name).read_bytes() == content, name
-
-    def upgrade(name):
-        site.masters[name].kill()
-        site.masters.start(name)
-        site.masters.wait_voters(3)
-
-    cluster.program = this
-    upgrade("first")
-    upgrade("second")
-    site.run("admin", "quorum", "transfer", site.masters["first"].address)
-    p = site.run("admin", "upgrade", "finalize", check=False)
-    assert p.returncode == 1
-    assert site.masters["third"].address in p.stdout
-    site.run("admin", "fsck")
-    upgrade("third")
-    acached.wait_for("the upgrade is finalized", lambda: not site.run(
-        "admin", "upgrade", "finalize", check=False).returncode, 30, 0.2)
-    cluster.stop()
-
-    cluster.program = release
-    both = [site.masters.start(name, wait=False).started.process
-            for name in ("first", "second")]
-    # The leader stops at the new record, and the follower may never see it
-    # committed.
-    acached.wait_for("a master of 0.2.0 refuses the state",
-                     lambda: any(p.poll() == 1 for p in both), 60)

@@ -316,31 +316,3 @@ def test_a_worker_of_0_9_destroys_nothing_and_keeps_writing(clusters):
     c.fs("persist", "/m")
     assert files_in(c.storage) == {"removed-3": b"theirs", "vanished": b"ours",
                                    "new": b"ours"}
-
-
-@pytest.mark.long  # It builds the release.
-@pytest.mark.timeout(900)
-def test_a_worker_without_conditional_writes_is_given_none(clusters):
-    release, why = released.program("080668f")
-    if not release:
-        pytest.skip(why)
-    c = clusters()
-    os.makedirs(c.storage)
-    c.master_node()
-    c.fs("mount", "--writable", "--option", "acached.last-upload-wins=true",
-         "/m", "file://" + c.storage)
-    ours, c.program = c.program, release
-    c.worker_node("old")
-    c.program = ours
-    top = c.fuse_node("fuse", "-o", "writable").at("m")
-    put(top + "/plain", b"ours")
-    put(top + "/lock", b"ours", "xb")
-    put(c.storage + "/lock", b"theirs")
-    c.fs("persist", "/m/plain")
-    wait_for("the cause is named", lambda: "too old" in c.fs(
-        "persist", "--timeout", "500", "/m", check=False).stderr, 30)
-    assert files_in(c.storage) == {"plain": b"ours", "lock": b"theirs"}
-    c.worker_node("new")
-    c.fs("persist", "/m")
-    assert files_in(c.storage) == {"plain": b"ours", "lock": b"theirs",
-                                   "lock.conflict-ID": b"ours"}

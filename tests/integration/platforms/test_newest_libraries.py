@@ -95,11 +95,11 @@ def test_a_request_for_the_birth_time_is_answered(cluster, lib):
     assert stat.wait(acached.PATIENCE_S) == 0
 
 
-@pytest.mark.parametrize("release", ["0.3.0", "this"])
+@pytest.mark.parametrize("release", ["last", "this"])
 def test_a_restart_follows_an_update(cluster, lib, release):
     installed = Installed(cluster)
-    if release == "0.3.0":
-        old, why = released.program("8b01c33d")
+    if release == "last":
+        old, why = released.program(released.PREVIOUS)
         installed.install(old or pytest.skip(why))
     cluster.start_writable()
     assert not loaded(cluster, "fuse")

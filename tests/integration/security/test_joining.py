@@ -16,7 +16,6 @@ import acached
 import fstab
 import joined
 import library
-import released
 from acached import wait_for
 from clock import Clock
 from joined import failed_start
@@ -413,17 +412,3 @@ def test_fstab_a_pipe_and_the_environment_supply_the_token(cluster):
     text = b"".join(files.values())
     assert b"someone pasted" in text and token[40:80].encode() not in text
     assert not any(name.endswith("/credential") for name in files)
-
-
-@long
-def test_new_roles_are_quiet_with_an_old_master(cluster):
-    release, why = released.program("080668f")
-    if not release:
-        pytest.skip(why)
-    new, cluster.program = cluster.program, release
-    start_master(cluster)
-    cluster.program = new
-    cluster.worker_node("w")
-    assert read_whole(cluster.fuse_node("f").at("a")) == CONTENT
-    assert "level=warn" not in cluster.log_text()
-    assert "level=error" not in cluster.log_text()

@@ -14,7 +14,6 @@ import pytest
 
 import acached
 import readtree
-import released
 import runbooks
 from quorum import Masters
 from rgw import free_ports
@@ -448,26 +447,3 @@ def test_the_gateways_of_a_single_node_follow_a_rotation(cluster):
     master = cluster.spawn("--role=master", "--state", cluster.state)
     assert master.process.wait(60) == 1
     assert "was retired: copy the current key file" in master.tail()
-
-
-@pytest.mark.long
-@pytest.mark.timeout(900)
-@pytest.mark.failover
-def test_an_old_release_holds_up_a_rotation_and_is_then_refused(cluster):
-    old, why = released.program("080668f")
-    if not old:
-        pytest.skip(why)
-    cluster.master_node()
-    new, key = cluster.program, cluster.key
-    cluster.program, cluster.key = old, shutil.copy(key, key + ".old")
-    cluster.worker_node("old")
-    cluster.program, cluster.key = new, key
-    assert "old release" in cluster.admin("key add", check=False).stderr
-    cluster.admin("key add", "--force")
-    acached.wait_for("the leader has the new key", lambda: cluster.admin_json(
-        "key status")["next"] == "activate")
-    cluster.admin("key activate", "--force")
-    assert cluster.workers()[1]["live"]
-    cluster.admin("key retire", "--force")
-    cluster.wait_workers(0, 60)
-    assert "the cluster keys do not match" in cluster.log_text()

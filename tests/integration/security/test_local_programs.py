@@ -19,7 +19,6 @@ import acached
 import joined
 import library
 import quorum
-import released
 
 pytestmark = pytest.mark.skipif(
     os.geteuid() != 0 or not shutil.which("setpriv"),
@@ -359,27 +358,6 @@ def test_a_flood_of_requests_is_throttled_for_its_user_only(host, cluster):
     assert flood.count(0) < 1000
     assert in_child(lambda: codes(ANN, 50)) == [0] * 50
     host.run("fs", "ls", "/", uid=BOB)
-
-
-@pytest.mark.long
-@pytest.mark.timeout(1800)
-def test_an_old_mountpoint_leaves_the_key_required(host, cluster):
-    old, why = released.program("080668f")
-    if not old:
-        pytest.skip(why)
-    cluster.master_node("--ufs", host.uri)
-    new, cluster.program = cluster.program, old
-    top = cluster.fuse_node("f").mountpoint
-    cluster.program = new
-    assert "the cluster key is required" in host.run(
-        "fs", "ls", top, status=1).stderr
-
-    def stat():
-        lib = host.library()
-        become(ANN)
-        return lib.read_many([top + "/a/open"])
-
-    assert in_child(stat) == [-errno.ENOKEY]
 
 
 PYTHON_JOB = """

@@ -11,7 +11,6 @@ import pytest
 
 import acached
 import joined
-import released
 import s3_gateway
 from acached import wait_for
 from fileio import MIB, get, noise
@@ -223,25 +222,3 @@ def test_restarts_and_a_rotation_of_the_cluster_key(cluster):
     assert len(cluster.admin_json("identity list")) == len(identities) == 2
     assert json.loads(joined.run(cluster, "status", "--json", "--state",
                                  site.host.state).stdout)
-
-
-@pytest.mark.long
-@pytest.mark.timeout(280)
-def test_a_worker_of_0_3_0_serves_the_gateway(cluster):
-    old, why = released.program("8b01c33d")
-    if not old:
-        pytest.skip(why)
-    site = Site(cluster)
-    new, cluster.program = cluster.program, old
-    cluster.worker_node("old")
-    cluster.program = new
-    cluster.wait_workers(2)
-    cluster.admin("decommission", "1")
-
-    site.web().post("log-level", process="api", module="client", level="debug")
-    site.upload_parts("joined")
-    assert "cannot join" in site.host.started.tail(10**6)
-    same = site.read("joined") == b"".join(PARTS)
-    assert same
-    site.web().cluster_when("the old worker refuses", lambda d: [
-        m["process"] for m in d["missing"]] == ["worker:2"])

@@ -248,23 +248,18 @@ def test_the_reply_of_rclone_begins_an_upload(s3, driver) -> None:
     assert_stored(s3, "a")
 
 
-@pytest.mark.parametrize("way, release", [
-    ("rollback", released.PREVIOUS),
-    *(pytest.param(way, released.RELEASE_0_7, marks=pytest.mark.full)
-      for way in ("rollback", "upgrade", "composite-rollback"))])
-def test_a_receipt_survives_a_handover(cluster, s3, way, release) -> None:
-    """Release 0.7.0 knows no CRCs of parts."""
+@pytest.mark.parametrize("way", [
+    "rollback", pytest.param("upgrade", marks=pytest.mark.full)])
+def test_a_receipt_survives_a_handover(cluster, s3, way) -> None:
     def is_journaled() -> bool:
         return any(name.encode() + b"\n" in segment.read_bytes()
                    for name in list(s3.uploads) for segment in
                    pathlib.Path(cluster.state, "master/raft").glob("open-*"))
 
-    old, why = released.program(release)
+    old, why = released.program(released.PREVIOUS)
     if not old:
         pytest.skip(why)
     first, then = (old, acached.binary())[::1 if way == "upgrade" else -1]
-    if way == "composite-rollback":
-        s3.repeats.remove(TYPE)
     s3.before = refuse(lambda q: (q.operation, q.key) == ("begin", "new/b") and
                        not s3.go.is_set(), 500, "InternalError")
     installed = Installed(cluster)
@@ -278,12 +273,12 @@ def test_a_receipt_survives_a_handover(cluster, s3, way, release) -> None:
         (top / name).write_bytes(DATA)
     acached.wait_for("the staged upload is journaled", is_journaled, 60, 0.2)
     sent = s3.checksums("new/a")
-    assert ("crc" in sent) == (way != "upgrade")
+    assert "crc" in sent
     hand_over(cluster, installed, then)
     s3.go.set()
     cluster.fs("persist", "/d")
     assert_stored(s3, "new/a", "new/b")
-    assert (s3.checksums("new/a") == sent) == (TYPE in s3.repeats)
+    assert s3.checksums("new/a") == sent
 
 
 @pytest.mark.full

@@ -17,7 +17,6 @@ import urllib.request
 
 import acached
 import pytest
-import released
 import storages
 import webhdfs
 from rgw import free_ports
@@ -514,36 +513,3 @@ def test_a_bucket_notification_refreshes_a_link(cluster, bucket, workdir):
                 json.dumps(event).encode(), timeout=60):
             acached.wait_for("the link", lambda target=target: entry(
                 cluster.at("m/d/link")) == "-> " + target)
-
-
-def test_the_option_needs_finalizing_and_a_new_worker(cluster, bucket):
-    old, why = released.program("b4a727e6")
-    if not old:
-        pytest.skip(why)
-    new, cluster.program = cluster.program, old
-    master = cluster.master_node(listen="127.0.0.1:%d" % free_ports(1)[0])
-    cluster.worker_node("old")
-    cluster.program = new
-    master.kill()
-    master.start("master", "--set", "master.listen=" + cluster.master)
-    mount = functools.partial(cluster.mount_s3, "/m", bucket.name,
-                              bucket.proxy.endpoint, "--writable", OPTION)
-    assert "upgrade finalize" in mount(check=False).stderr
-    cluster.admin("upgrade finalize")
-    mount()
-    cluster.wait_workers(1)
-    at = pathlib.Path(cluster.fuse_node("f", "-o", "writable").at("m"))
-
-    def keys():
-        return [o["Key"] for o in bucket.s3.list_objects_v2(
-            Bucket=bucket.name)["Contents"]]
-
-    (at / "f").write_text("x")
-    cluster.fs("persist", "/m")
-    (at / "link").symlink_to("f")
-    acached.wait_for("the refusal", lambda: "too old for changes of"
-                     in cluster.log_text())
-    assert keys() == ["f"] and (at / "link").read_text() == "x"
-    cluster.worker_node("new")
-    cluster.fs("persist", "/m")
-    assert keys() == ["f", "link" + SUFFIX]

@@ -9,7 +9,6 @@ import pytest
 
 import acached
 import cgroup
-import released
 from bench_runs import bench_module, run_tiny
 
 jobs = bench_module("compare_jobs")
@@ -110,18 +109,6 @@ def test_a_sequence_shows_what_jobs_leave_behind(compare_seed, script, missed):
     result = compare_seed(seed, script)
     assert missed_in_sequence(result) & {"MiB left",
                                          "MiB fetched again"} == missed
-
-
-def test_a_sequence_shows_that_release_0_8_exceeds_its_cache_size(compare_seed):
-    programs = []
-    for release in (released.RELEASE_0_8, released.RELEASE_0_7):
-        program, why = released.program(release)
-        if not program:
-            pytest.skip(why)
-        programs.append(program)
-    result = compare_seed(325, "", "--size=quick", "--rounds=1",
-                          "--program", programs[0], "--against", programs[1])
-    assert "MiB left" in missed_in_sequence(result)
 
 
 @pytest.mark.parametrize("access", ["read", "mmap", "--s3"])

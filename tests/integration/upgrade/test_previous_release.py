@@ -1,7 +1,6 @@
-"""Upgrades from the real binaries of the last six releases, and rollbacks to
-them.  Every change must keep these tests passing."""
+"""Upgrades from the real binary of the last release, and rollbacks to it.
+Every change must keep these tests passing."""
 
-import collections
 import json
 import os
 import pathlib
@@ -15,42 +14,13 @@ import released_staged
 from handover import Installed, Jobs, binaries, hand_over
 from open_files import committed, open_files, start_for_open_files
 from quorum import Masters
-from rgw import free_ports
 
-# `refusal` is what its master says of the newest format.
-Release = collections.namedtuple("Release",
-                                 "version commit format before refusal")
-PREVIOUS = Release("0.9.0", released.PREVIOUS, 11, "0.8.0",
-                   "a newer release than acached 0.9.0")
-RELEASE_0_8 = Release("0.8.0", released.RELEASE_0_8, 10, "0.6.0",
-                      "a newer release than acached 0.8.0")
-RELEASE_0_7 = Release("0.7.0", released.RELEASE_0_7, 10, "0.6.0",
-                      "a newer release than acached 0.7.0")
-RELEASE_0_6 = Release("0.6.0", released.RELEASE_0_6, 9, "0.5.0",
-                      "a newer release than acached 0.6.0")
-RELEASE_0_5 = Release("0.5.0", "e00690f1", 8, "0.4.0",
-                      "a newer release than acached 0.5.0")
-RELEASE_0_4 = Release("0.4.0", "b4a727e6", 7, "0.3.0",
-                      "has format version %d" % released.NEWEST_FORMAT)
-
-
-def for_releases(*releases):
-    """CI runs only the first of these."""
-    return pytest.mark.parametrize("release", [
-        pytest.param(r, id=r.version,
-                     marks=() if r is releases[0] else pytest.mark.full)
-        for r in releases])
-
-
-all_releases = for_releases(PREVIOUS, RELEASE_0_8, RELEASE_0_7, RELEASE_0_6,
-                            RELEASE_0_5, RELEASE_0_4)
-older_formats = for_releases(PREVIOUS, RELEASE_0_8, RELEASE_0_6, RELEASE_0_5,
-                             RELEASE_0_4)
+VERSION, FORMAT = "0.9.0", 11
 
 
 @pytest.fixture
-def old(release):
-    program, why = released.program(release.commit)
+def old():
+    program, why = released.program(released.PREVIOUS)
     if not program:
         pytest.skip(why)
     return program
@@ -70,29 +40,18 @@ def admin(cluster, program, *args):
         env=cluster.env(), capture_output=True, text=True, check=False)
 
 
-@all_releases
-def test_open_files_survive_a_handover_and_back(
-        cluster, installed, old, release):
+def test_open_files_survive_a_handover_and_back(cluster, installed, old):
     start_for_open_files(cluster)
     with open_files(cluster, "upgrade"):
-        assert ": %s -> " % release.version in hand_over(cluster, installed,
-                                                         cluster.program)
+        assert ": %s -> " % VERSION in hand_over(cluster, installed,
+                                                 cluster.program)
     with open_files(cluster, "rollback"):
-        assert " -> " + release.version in hand_over(cluster, installed, old)
+        assert " -> " + VERSION in hand_over(cluster, installed, old)
     cluster.admin("fsck")
     cluster.stop()
 
 
-@pytest.mark.parametrize("release, direction", [
-    (PREVIOUS, "upgrade"), (PREVIOUS, "rollback"), (PREVIOUS, "finalize"),
-    *(pytest.param(*row, marks=pytest.mark.full) for row in (
-        (RELEASE_0_8, "upgrade"), (RELEASE_0_8, "rollback"),
-        (RELEASE_0_8, "finalize"),
-        (RELEASE_0_7, "upgrade"), (RELEASE_0_7, "rollback"),
-        (RELEASE_0_6, "upgrade"), (RELEASE_0_6, "rollback"),
-        (RELEASE_0_6, "finalize"),
-        (RELEASE_0_5, "upgrade"), (RELEASE_0_5, "rollback"),
-        (RELEASE_0_5, "finalize")))], ids=lambda v: getattr(v, "version", v))
+@pytest.mark.parametrize("direction", ["upgrade", "rollback", "finalize"])
 def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
                                            direction):
     def staging_requests():
@@ -116,45 +75,17 @@ def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
     assert len(staging_requests()) == before > 0
 
 
-@all_releases
-def test_a_release_takes_over_a_mountpoint_of_this_one(
-        cluster, installed, old, release):
+def test_a_release_takes_over_a_mountpoint_of_this_one(cluster, installed, old):
     cluster.start_writable()
     cluster.stop()
     installed.install(cluster.program)
     cluster.start_writable()
     with open(cluster.at("log"), "wb", 0) as log:
-        assert " -> " + release.version in hand_over(cluster, installed, old)
+        assert " -> " + VERSION in hand_over(cluster, installed, old)
         log.write(b"kept")
     assert committed(cluster, "log") == b"kept"
 
 
-@pytest.mark.full
-@for_releases(RELEASE_0_8)
-def test_a_replaced_object_is_learned_alike_until_finalizing(
-        cluster, installed, old, bucket):
-    """After a rollback, the old master replays the same records."""
-    def mode_after_replacing(body):
-        cluster.fs("chmod", "600", "/s3/f")
-        cluster.fs("persist", "/s3")
-        bucket.put("f", body)
-        cluster.fs("syncMetadata", "/s3/f")
-        return cluster.fs_json("stat", "/s3/f")["mode"]
-
-    bucket.put("f", b"1")
-    cluster.start()
-    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
-    hand_over(cluster, installed, cluster.program)
-    assert mode_after_replacing(b"22") == "0644"
-    hand_over(cluster, installed, old)
-    assert cluster.fs("cat", "/s3/f").stdout == "22"
-    cluster.admin("fsck")
-    hand_over(cluster, installed, cluster.program)
-    cluster.admin("upgrade finalize")
-    assert mode_after_replacing(b"333") == "0600"
-
-
-@for_releases(PREVIOUS)
 def test_a_later_object_is_protected_once_finalized(
         cluster, installed, old, bucket):
     """After a rollback, the old master replays and persists the same change."""
@@ -182,12 +113,10 @@ def test_a_later_object_is_protected_once_finalized(
 
 def test_the_help_names_the_release_to_roll_back_to(cluster):
     text = " ".join(cluster.run("admin", "upgrade", "--help").stdout.split())
-    assert "roll back to %s." % PREVIOUS.version in text
+    assert "roll back to %s." % VERSION in text
 
 
-@older_formats
-def test_only_the_command_ends_the_option_to_roll_back(
-        cluster, installed, old, release):
+def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     top = pathlib.Path(cluster.mountpoint)
 
     def crash(next_program):
@@ -216,10 +145,10 @@ def test_only_the_command_ends_the_option_to_roll_back(
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
     (top / "journaled").write_bytes(Jobs.DATA)
     assert cluster.admin("upgrade").stdout == (
-        "format %d: finalized; masters of %s cannot read it\n"
+        "format %d: finalized; masters of 0.8.0 cannot read it\n"
         "a rollback to %s is possible until `acached admin upgrade "
         "finalize` switches to the next format\n" %
-        (release.format, release.before, release.version))
+        (FORMAT, VERSION))
 
     crash_and_start(old)
     assert_files()
@@ -237,15 +166,14 @@ def test_only_the_command_ends_the_option_to_roll_back(
     assert_files()
 
     crash(old)
-    with pytest.raises(acached.Failed, match=release.refusal):
+    with pytest.raises(acached.Failed,
+                       match="a newer release than acached " + VERSION):
         cluster.start_writable()
     crash_and_start(cluster.program)
     assert_files()
 
 
-@older_formats
-def test_scripts_see_the_same_status_after_the_upgrade(
-        cluster, installed, old, release):
+def test_scripts_see_the_same_status_after_the_upgrade(cluster, installed, old):
     cluster.start_writable()
     text = admin(cluster, old, "upgrade").stdout
     fields = json.loads(admin(cluster, old, "upgrade", "--json").stdout)
@@ -253,12 +181,11 @@ def test_scripts_see_the_same_status_after_the_upgrade(
     p = cluster.admin("upgrade finalize", check=False)
     assert p.returncode == 1
     assert "the leader runs an older release" in p.stderr
-    fields["rollback_to"] = release.version
+    fields["rollback_to"] = VERSION
 
     hand_over(cluster, installed, cluster.program)
     assert admin(cluster, old, "upgrade").stdout == text + (
-        "the leader runs a newer release; use its command to finalize\n"
-        if release is not RELEASE_0_4 else "")
+        "the leader runs a newer release; use its command to finalize\n")
     assert cluster.admin("upgrade").stdout.splitlines(True)[0] == text
     assert cluster.admin_json("upgrade") == fields
     for program in old, cluster.program:
@@ -266,22 +193,19 @@ def test_scripts_see_the_same_status_after_the_upgrade(
     assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
 
 
-@older_formats
 def test_the_command_of_a_release_finalizes_only_to_its_own_format(
-        cluster, old, release):
+        cluster, old):
     released.install_state(cluster, "8b01c33d")
     cluster.start(mountpoint=False)
     assert admin(cluster, old, "upgrade", "finalize").returncode == 0
     cluster.stop()
     cluster.program = old
     cluster.start(mountpoint=False)
-    assert cluster.admin_json("upgrade")["format"] == release.format
+    assert cluster.admin_json("upgrade")["format"] == FORMAT
 
 
 @pytest.mark.failover
-@older_formats
-def test_finalizing_waits_for_every_master_but_no_worker(
-        cluster, installed, release):
+def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
     masters = Masters(cluster).start_all()
     cluster.worker_node("worker")
     top = pathlib.Path(cluster.fuse_node("fuse", "-o", "writable").mountpoint)
@@ -310,8 +234,7 @@ def test_finalizing_waits_for_every_master_but_no_worker(
     p = finalize()
     assert p.returncode == 1
     assert json.loads(p.stdout) == {
-        "format": release.format, "finalized": True,
-        "rollback_to": release.version,
+        "format": FORMAT, "finalized": True, "rollback_to": VERSION,
         "older": [masters["first"].address], "silent": []}
 
     upgrade("first")
@@ -323,27 +246,3 @@ def test_finalizing_waits_for_every_master_but_no_worker(
     (top / "d/finalized").write_bytes((top / "d/link").read_bytes())
     masters.run("fs", "persist", "/d/finalized")
     assert pathlib.Path(cluster.storage, "finalized").read_bytes() == Jobs.DATA
-
-
-@pytest.mark.full
-@for_releases(RELEASE_0_5)
-def test_limits_need_finalizing_and_old_workers_ignore_them(
-        cluster, installed, bucket):
-    limits = ("--option=acached.read-bandwidth=1M",
-              "--option=acached.reads-per-second=1")
-    bucket.put("file", b"bytes")
-    master = cluster.master_node(listen="127.0.0.1:%d" % free_ports(1)[0])
-    cluster.worker_node("worker")
-    cluster.wait_workers(1)
-    cluster.mount_s3("/d", bucket.name, bucket.proxy.endpoint)
-    installed.install(cluster.program)
-    cluster.run("restart", master.state)
-    for limit in limits:
-        for command in (("updateMount", limit, "/d"),
-                        ("mount", limit, "/e", bucket.uri,
-                         *acached.s3_options(bucket.proxy.endpoint))):
-            p = cluster.fs(*command, check=False)
-            assert p.returncode and "upgrade finalize" in p.stderr, p.stderr
-    cluster.admin("upgrade finalize")
-    cluster.fs("updateMount", *limits, "/d")
-    assert cluster.fs("cat", "/d/file").stdout == "bytes"

@@ -13,7 +13,6 @@ import sys
 import pytest
 
 import acached
-import released
 from handover import Installed, Jobs, binaries, is_locked, next_build
 
 
@@ -301,25 +300,6 @@ def test_a_cluster_is_restarted_node_by_node(cluster, installed):
     print("longest pauses:", one.pause, two.pause)
     assert binaries(cluster) == {os.stat(installed.path).st_ino}
     assert max(*one.pause.values(), *two.pause.values()) <= 2
-
-
-@long
-def test_a_node_of_the_previous_release_is_left_running(cluster, installed):
-    release, why = released.program("080668f")
-    if not release:
-        pytest.skip(why)
-    installed.install(release)
-    cluster.start_writable()
-    pids = cluster.pids()
-    installed.install(cluster.program)
-    with Jobs(cluster.mountpoint):
-        p = restart(cluster, check=False)
-    assert p.returncode == 3 and "left running" in p.stderr
-    assert cluster.pids() == pids
-    cluster.stop()
-    cluster.start_writable()
-    installed.install(release)
-    refused(cluster, "is older than 0.3.0")
 
 
 @long

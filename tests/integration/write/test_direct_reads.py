@@ -5,11 +5,8 @@ test_local_pages.py and test_read_ahead.py cover data beyond the memory."""
 import os
 
 import kernels
-import pytest
-import released
 from acached import wait_for
 from fileio import put
-from handover import Installed, hand_over
 
 READS = 'acached_fuse_upcalls_total{kind="read"}'
 LINES = b"one\ntwo\n"
@@ -29,20 +26,10 @@ def is_direct(cluster, fd):
     return reads() - before >= 50
 
 
-@pytest.mark.parametrize("mounted_by", ["this release", "0.6.0"])
 def test_plain_reads_are_not_direct_before_linux_6_9(cluster, opened,
-                                                     monkeypatch, mounted_by):
+                                                     monkeypatch):
     kernels.act_as((6, 8), monkeypatch)
-    if mounted_by == "this release":
-        cluster.start_writable()
-    else:
-        old, why = released.program(released.RELEASE_0_6)
-        if not old:
-            pytest.skip(why)
-        installed = Installed(cluster)
-        installed.install(old)
-        cluster.start_writable()
-        hand_over(cluster, installed, cluster.program)
+    cluster.start_writable()
 
     put(cluster.at("empty"), b"")
     fds = {"empty": opened(cluster.at("empty"), os.O_RDONLY)}
