@@ -1,0 +1,121 @@
+"""A running 0.9.0 whose format was never finalized is upgraded under jobs.  The
+new leader migrates it to format 11, which 0.9.0 reads.
+
+Such a cluster comes from opening the state of an older release with 0.9.0."""
+
+import pathlib
+
+import pytest
+
+import released
+import released_quorum
+from handover import Installed, Jobs, binaries, hand_over
+from open_files import readers_of_old_versions, uncommitted_writes
+
+
+@pytest.fixture
+def old():
+    program, why = released.program(released.RELEASE_0_9)
+    return program or pytest.skip(why)
+
+
+@pytest.fixture
+def installed(cluster, old):
+    Jobs.prepare(cluster.storage)
+    made = Installed(cluster)
+    made.install(old)
+    return made
+
+
+def files(top):
+    return {p.name: p.read_bytes() for p in pathlib.Path(top).iterdir()}
+
+
+def assert_same_files(one, other):
+    same = files(one) == files(other)
+    assert same
+
+
+@pytest.mark.parametrize("state, first_format", [
+    ("e00690f1", 8), *(pytest.param(*row, marks=pytest.mark.full) for row in (
+        ("8b01c33d", 6), ("d5188cf6", 10), ("a4345bb1", 11)))])
+def test_jobs_outlast_a_migration_and_a_rollback(cluster, installed, old, state,
+                                                 first_format):
+    def current_format():
+        return cluster.admin_json("upgrade")["format"]
+
+    top = pathlib.Path(cluster.at("d"))
+    released.install_state(cluster, state)
+    cluster.start("-o", "writable", "--set", "fuse.commit-interval=0")
+    cluster.fs("mount", "--writable", "/d", "file://" + cluster.storage)
+    assert current_format() == first_format
+    with Jobs(top) as jobs:
+        with uncommitted_writes(cluster, top), \
+                readers_of_old_versions(cluster, top):
+            assert ": 0.9.0 -> " in hand_over(cluster, installed,
+                                              cluster.program)
+        assert current_format() == 11
+        assert cluster.admin_json("upgrade")["rollback_to"] == "0.9.0"
+        jobs.advance()
+
+        assert " -> 0.9.0" in hand_over(cluster, installed, old)
+        assert current_format() == 11
+        jobs.advance()
+        cluster.admin("fsck")
+
+        hand_over(cluster, installed, cluster.program)
+        assert cluster.admin("upgrade finalize").stdout == released.FINALIZED
+        running = binaries(cluster)
+        installed.install(old)
+        assert cluster.run("restart", cluster.state,
+                           check=False).returncode == 1
+        assert binaries(cluster) == running
+    cluster.fs("persist", "/d")
+    assert_same_files(top, cluster.storage)
+    for name, size in released.FILES.items():
+        same = (top.parent / "s3" / name).read_bytes() == \
+            released.content(name, size)
+        assert same, name
+    cluster.admin("fsck")
+
+
+@pytest.mark.failover
+def test_only_a_new_leader_migrates_and_old_masters_follow(cluster, installed,
+                                                           old):
+    def install(program, *nodes):
+        installed.install(program)
+        for node in nodes:
+            cluster.run("restart", node.state)
+            masters.wait_voters(3)
+            jobs.advance()
+
+    def current_format():
+        site.run("admin", "fsck")  # It compares the masters' namespaces.
+        return site.json("admin", "upgrade")["format"]
+
+    site = released_quorum.Site(cluster)
+    masters, top = site.masters, site.fuse.at("d")
+    site.unpack("e00690f1", "killed")
+    site.start_again()
+    site.run("fs", "mount", "--writable", "/d", "file://" + cluster.storage)
+    leader = masters.leader()
+    upgraded, last = (name for name in masters.nodes if name != leader)
+    with Jobs(top) as jobs:
+        install(cluster.program, masters[upgraded], site.worker, site.fuse)
+        assert (masters.leader(), current_format()) == (leader, 8)
+
+        masters.transfer(upgraded)
+        jobs.advance()
+        assert current_format() == 11
+        masters.transfer(last)
+        jobs.advance()
+        assert current_format() == 11
+
+        install(old, site.fuse, site.worker, masters[upgraded])
+        masters.transfer(upgraded)
+        assert current_format() == 11
+    site.run("fs", "persist", "/d")
+    assert_same_files(top, cluster.storage)
+    for name in released_quorum.WRITTEN:  # Their storage is down.
+        same = (site.top / name).read_bytes() == released_quorum.files()[name]
+        assert same, name
