@@ -13,6 +13,10 @@
  * a peer.  Block reports name files, not blocks, so for a file that is spread
  * over several workers, each is asked to load its own blocks.  A decommissioned
  * worker has no weight in placement, but still serves its peers.
+ *
+ * Rebalancing starts by itself when an old worker is half full, and 5 % of its
+ * cache belongs on new workers.  It moves 100 MiB/s to each of them, or 1 GiB/s
+ * while a load or a drain waits for room.
  */
 
 #include "master/workers/replicator.h"

@@ -6,7 +6,7 @@
  * driver still adapts to the server's responses (s3_adapt.h).  No function here
  * sends a request.
  *
- * The manual has the same table, and states how each service was tested.
+ * doc/storage/s3-compatible.md lists the defaults.
  */
 #pragma once
 
