@@ -155,7 +155,8 @@ static void group_end(struct group *g)
 
 	assert(!g->delivering && !g->posted);
 	for (size_t i = 0; i < g->n_claimed; i++)
-		map_remove(&all->claims, g->claimed[i]);
+		if (map_get(&all->claims, g->claimed[i]) == g)
+			map_remove(&all->claims, g->claimed[i]);
 	if (map_get(&all->probes, g->counts.parent) == g)
 		map_remove(&all->probes, g->counts.parent);
 	list_remove(&g->link);
@@ -249,7 +250,8 @@ static size_t group_deliver(struct group *g, uint64_t dir)
 	struct inode_view v;
 	struct delivery *d;
 
-	if (!listing_has_spare_memory(l))
+	if (!listing_has_spare_memory(l) ||
+	    map_get(&l->groups.claims, dir) != g)
 		return 0;
 	if (g->req->keeps_complete && !namespace_get(tree(l), dir, &v) &&
 	    v.complete_ms) {
@@ -581,10 +583,17 @@ struct group *list_groups_reserve(struct loader *l, struct storage *s,
 	return g;
 }
 
+/* The keys go before those of a group for which lookups do not wait. */
 void list_groups_fill(struct group *g, uint64_t dir, struct key_tree *keys)
 {
+	const struct group *other =
+		dir ? map_get(&g->l->groups.claims, dir) : NULL;
 	struct inode_view v;
 
+	if (other && other->state == GROUP_FETCHING &&
+	    other->req->aim > GROUP_PAGES_LOOKUP &&
+	    !namespace_get(tree(g->l), dir, &v) && !v.complete_ms)
+		map_remove(&g->l->groups.claims, dir);
 	if (dir && !memory_limit_is_forgetting(&g->l->memory) &&
 	    !namespace_get(tree(g->l), dir, &v) && is_claimable(g->l, &v) &&
 	    !v.complete_ms) {
