@@ -6,7 +6,7 @@
 
 static uint64_t count_fills(const struct worker *w)
 {
-	const struct prefetch_queue *prefetch = &w->fetcher.prefetch;
+	const struct prefetch_queue *prefetch = &w->readahead.prefetch;
 
 	/* Loads and prefetches may be between two fetches. */
 	return w->fetcher.fetches.unfinished + w->loads.calls +

@@ -125,6 +125,11 @@ static void fill_on_guess_settled(struct fetch_wait *wait, int code,
 static void fill_begin(struct fill_call *c)
 {
 	const uint64_t at = c->req->offset;
+	const struct fetch_options o = {
+		.exact = true,
+		.preload = true,
+		.given = c->req->bytes.ptr,
+	};
 	struct fetch *fetch;
 
 	if (!c->req->is_guess) {
@@ -133,7 +138,7 @@ static void fill_begin(struct fill_call *c)
 		   store_present(c->w->env.store, c->file->id, at, 1)) {
 		fill_on_guess_settled(&c->guess, 0, NULL);
 	} else {
-		fetch = fetch_start_given(c->file, at, c->req->bytes);
+		fetch = fetch_start(c->file, at, at + c->req->bytes.len, &o);
 		fetch->key = c->store.key;
 		c->guess.ahead = true;
 		c->guess.done = fill_on_guess_settled;

@@ -40,7 +40,7 @@ static void job_share_resize(void *worker, uint64_t bytes)
 	w->fetcher.fetches.shares.max =
 		most(b->limits.max_fetching, FETCHING_LEAST);
 	w->fetcher.fetches.max_kept = b->limits.max_kept;
-	w->fetcher.prefetch.max_bytes = b->limits.max_ahead;
+	w->fetcher.ahead.prefetch_max = b->limits.max_ahead;
 	w->loads.max_fetching = b->limits.max_fetching;
 	w->executor.memory.max = w->executor.extra_parts.max = b->max_held / 2;
 	b->overdrawn =

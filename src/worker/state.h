@@ -12,6 +12,7 @@
  *	names/      serves the names of read-only mounts
  *	pools/      finds and serves the files of other jobs
  *	fetch/      brings ranges into the cache, from peers or the storage
+ *	readahead/  starts fetches before readers need them
  *	load/       preloads files
  *	replicas/   keeps the copies that reads leave on other workers
  *	read/       serves opens and reads
@@ -25,6 +26,7 @@
 #include "worker/names/name_pages.h"
 #include "worker/persist/executor.h"
 #include "worker/read/reads.h"
+#include "worker/readahead/state.h"
 #include "worker/serve.h"
 #include "worker/worker.h"
 
@@ -53,6 +55,7 @@ struct worker {
 	struct name_pages names;
 	struct pools pools;
 	struct fetcher fetcher;
+	struct readahead readahead;
 	struct loads loads;
 	struct replicas replicas;
 	struct reads reads;

@@ -87,6 +87,7 @@ static void bind_cluster(struct worker *w, const uint8_t *cluster)
 		 "emptied");
 	hot_replicas_forget(&w->replicas);
 	fetcher_forget_files(&w->fetcher);
+	patterns_forget(&w->fetcher);
 	open_mounts_forget(&w->mounts);
 }
 
@@ -353,6 +354,7 @@ static void init_read_path(struct worker *w)
 		.budget = &w->budget,
 		.mounts = &w->mounts,
 		.pools = &w->pools,
+		.hooks = &readahead_hooks,
 		.scan_rate = w->o.scan_rate,
 		.restart_ms = w->o.restart_ms,
 		.info_space = { .memory = memory / 16,
@@ -380,6 +382,7 @@ static void init_read_path(struct worker *w)
 	pools_init(&w->pools, &w->env, &w->budget,
 		   (job_memory_budget() ? job_memory_budget() : memory) / 8);
 	fetcher_init(&w->fetcher, &w->env, &fetcher);
+	readahead_init(&w->readahead, &w->fetcher);
 	loads_init(&w->loads, &w->env, &w->fetcher,
 		   w->budget.limits.max_fetching, on_loaded, w);
 	replicas_init(&w->replicas, &w->env, &w->fetcher, &w->loads,
@@ -592,7 +595,7 @@ static void worker_begin_stop(struct worker *w,
 	w->env.stopping = true;
 	w->stopped = stopped;
 	w->stopped_owner = owner;
-	fetcher_stop_readahead(&w->fetcher);
+	readahead_stop(&w->fetcher);
 	replicas_stop_checks(&w->replicas);
 	drafts_stop(&w->drafts);
 	executor_stop(&w->executor);
@@ -625,6 +628,7 @@ void worker_free(struct worker *w)
 	drafts_close(&w->drafts);
 	replicas_close(&w->replicas);
 	open_mounts_close(&w->mounts);
+	patterns_close(&w->fetcher);
 	fetcher_close(&w->fetcher);
 	pools_close(&w->pools);
 	name_pages_close(&w->names);

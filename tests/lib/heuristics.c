@@ -17,7 +17,7 @@
 #include "core/policy/listing_policy.h"
 #include "core/policy/preload.h"
 #include "fuse/read/pager.h"
-#include "worker/fetch/sweep.h"
+#include "worker/readahead/sweep.h"
 
 #define WRAPS(function) \
 	__typeof__(function) __real_##function, __wrap_##function

@@ -10,7 +10,7 @@
  * file on a disk thread, into a queue of parts that the connection drains.  The
  * response starts when the first part arrives.  Read-ahead grows with the bytes
  * sent so far, up to a limit, so an early disconnect wastes little.  Fetching
- * far ahead from the storage is the worker's job (worker/fetch/streams.h).
+ * far ahead from the storage is the worker's job (worker/readahead/streams.h).
  *
  * Failures: an error in the open or the first part goes to the `failed`
  * callback; a later error resets the connection.  The client may disconnect at

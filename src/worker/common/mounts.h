@@ -45,7 +45,7 @@ struct mount_wait {
 /* What this worker knows about the path to a mount's storage. */
 struct mount_traffic {
 	struct storage_window reads, uploads;
-	/* A stream is running ahead on trust: see fetch/streams.c. */
+	/* A stream is running ahead on trust: see readahead/streams.c. */
 	bool trust_is_spent;
 };
 

@@ -37,7 +37,7 @@ static bool has_room_for_guess(const struct fetch *fetch)
 	store_totals(fetcher->store, &t);
 	return store_preload_room(fetcher->store, &fetch->file->rules) >
 	       fetcher->fetches.filling +
-		       least(t.capacity / 4, fetcher->prefetch.max_bytes);
+		       least(t.capacity / 4, fetcher->ahead.prefetch_max);
 }
 
 enum outcome caching_outcome(const struct fetch *fetch)
@@ -49,7 +49,7 @@ enum outcome caching_outcome(const struct fetch *fetch)
 	/* Cache a replaced version anyway: the storage is about to lose it. */
 	if (fetch->unsettled && !fetch->file->replaced)
 		return OUTCOME_UNSETTLED;
-	if (!fetch->is_home)
+	if (!fetch->wants_caching)
 		return OUTCOME_NOT_HOME;
 	if (fetch->file->rules.never)
 		return OUTCOME_NEVER;

@@ -63,7 +63,7 @@ struct fetch *fetch_find_held(const struct fetcher *fetcher, uint64_t file,
 			      uint64_t at)
 {
 	const struct file *f =
-		fetcher->streams.held_bytes ? file_find(fetcher, file) : NULL;
+		fetcher->ahead.held_bytes ? file_find(fetcher, file) : NULL;
 	struct fetch *fetch;
 
 	if (!f)

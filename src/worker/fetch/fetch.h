@@ -60,11 +60,13 @@ struct fetch {
 	bool needs_storage;  /* The source is the storage, or waits for it. */
 	struct list waiting; /* struct fetch_wait */
 
-	/* The range is cached only if `is_home` is set.  `unsettled` means that
-	 * the file changed in the storage so recently that a further change
+	/* The range is cached only if this is set: the block's home is here, or
+	 * a load wants a copy here. */
+	bool wants_caching;
+	/* The file changed in the storage so recently that a further change
 	 * might not alter its version.  Such a range is not cached, unless the
 	 * version has been replaced. */
-	bool is_home, unsettled;
+	bool unsettled;
 	/* The file is new here, and cached only as a stand-in for its home. */
 	bool is_stand_in_copy;
 	bool was_offered_again; /* to the store */
@@ -73,8 +75,8 @@ struct fetch {
 	/* When `outcome` expires; 0 unless the range is only in memory. */
 	uint64_t kept_until_ms;
 
-	/* reclaim.c uses this to check whether an uncached range is still being
-	 * read. */
+	/* readahead/reclaim.c uses this to check whether an uncached range is
+	 * still being read. */
 	struct {
 		uint64_t bytes;   /* delivered to readers */
 		uint64_t read_ms; /* time of the last read, or 0 */
@@ -100,7 +102,7 @@ struct fetch {
 	struct tried_location tried;
 
 	/* The state of each source.  A draft needs none between its reads. */
-	const char *given;     /* see fetch_start_given() */
+	const char *given;     /* see struct fetch_options */
 	bool own_store_is_due; /* The file has moved since the last check. */
 	struct broadcast_source broadcast;
 	struct peer_search peers;

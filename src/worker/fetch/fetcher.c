@@ -2,15 +2,6 @@
 
 #include "worker/fetch/fetcher.h"
 
-#include "worker/fetch/reclaim.h"
-
-static const struct fetch_hooks hooks = {
-	.arrived = streams_note_arrival,
-	.landed = streams_note_room,
-	.settled = streams_note_outcome,
-	.reclaim = fetch_memory_reclaim,
-};
-
 void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 		  const struct fetcher_options *o)
 {
@@ -23,33 +14,21 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 	fetcher->o = *o;
 	files_init(fetcher);
 	info_cache_init(&fetcher->infos, env, &o->info_space);
-	readahead_init(fetcher);
-	streams_init(fetcher);
 	in_use_init(fetcher);
-	fetches_open(fetcher, &hooks);
+	fetches_open(fetcher, o->hooks);
 	pool_sources_open(fetcher);
-	prefetch_open(fetcher);
 }
 
 void fetcher_forget_files(struct fetcher *fetcher)
 {
 	files_forget(fetcher);
-	readahead_forget(fetcher);
 	in_use_forget(fetcher);
 	history_close(&fetcher->history);
 	refetches_close(&fetcher->refetches);
 }
 
-void fetcher_stop_readahead(struct fetcher *fetcher)
-{
-	info_cache_stop(&fetcher->infos);
-	prefetch_stop(fetcher);
-	streams_stop(fetcher);
-}
-
 void fetcher_close(struct fetcher *fetcher)
 {
-	readahead_close(fetcher);
 	files_close(fetcher);
 	info_cache_close(&fetcher->infos);
 	in_use_close(fetcher);

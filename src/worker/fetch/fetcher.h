@@ -1,13 +1,9 @@
 /*
  * The fetch module brings byte ranges of files into this worker's cache, from
- * other workers or from the storage, on demand or ahead of readers.
+ * other workers or from the storage.  Read-ahead is a module above it.
  *
  * Each group of files calls only the groups below it.  Fetches and sources
  * report upwards through struct fetch_hooks and struct source_reports.
- *
- *	readahead.h        read-ahead, with streams.h and sweep.h
- *	prefetch.h         read-ahead that a client requests
- *	reclaim.h          freeing memory for a fetch
  *
  *	fetches.h          the state machine of a fetch; start reading here
  *
@@ -42,16 +38,14 @@
 #include "worker/fetch/in_use.h"
 #include "worker/fetch/info_cache.h"
 #include "worker/fetch/memory.h"
-#include "worker/fetch/prefetch.h"
 #include "worker/fetch/quota_throttle.h"
-#include "worker/fetch/readahead.h"
 #include "worker/fetch/sources/pool.h"
-#include "worker/fetch/streams.h"
 
 struct fetcher_options {
 	struct budget *budget;
 	struct open_mounts *mounts;
 	struct pools *pools;
+	const struct fetch_hooks *hooks;
 	uint64_t scan_rate;  /* bytes per second, see quota_throttle.h; 0: no
 				limit */
 	uint64_t restart_ms; /* how long an unreachable home is expected back */
@@ -83,13 +77,21 @@ struct fetcher {
 	struct info_cache infos;
 	struct fetches fetches;
 	struct pool_sources pool;
-	struct readahead readahead;
-	struct streams streams;
-	struct prefetch_queue prefetch;
 	struct scans scans;
 	struct in_use in_use;
 	struct history history;
 	struct refetches refetches;
+
+	/* Only readahead/ follows this pointer, and sets `ahead`. */
+	struct readahead *readahead;
+	struct {
+		uint64_t held_bytes;     /* in ranges that streams hold */
+		uint64_t prefetch_bytes; /* requested by started prefetch calls
+					  */
+		uint64_t prefetch_max; /* the limit on that; further calls wait
+					*/
+		bool refusing;         /* The latest fetch was not cached. */
+	} ahead;
 };
 
 /* `fetcher` must be zeroed.  The options are copied. */
@@ -97,7 +99,4 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 		  const struct fetcher_options *o);
 /* The worker has joined another cluster, in which file ids mean other files. */
 void fetcher_forget_files(struct fetcher *fetcher);
-/* Ends prefetching and read-ahead at shutdown.  Fetches continue until
- * fetches_stop(). */
-void fetcher_stop_readahead(struct fetcher *fetcher);
 void fetcher_close(struct fetcher *fetcher);

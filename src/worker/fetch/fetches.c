@@ -2,7 +2,8 @@
  * Runs fetches: transfers of byte ranges to this worker.  One fetch serves all
  * readers of its range, and the store is written from the same buffer.
  *
- *	QUEUED -> LOCATING <-> READING -> ARRIVED <-> KEPT       any -> ENDED
+ *	QUEUED -> LOCATING <-> READING -> ARRIVED <-> KEPT
+ *	any -> ENDED -> ARRIVED
  *
  * A reader that finds a byte neither cached nor in flight starts a fetch.  The
  * fetch is QUEUED until it has its share of the bytes in flight
@@ -15,7 +16,8 @@
  * Failures: after a miss the fetch is LOCATING again.  An error goes to all
  * waiters.  A range that the store rejects, or that must not be cached
  * (caching.h), is KEPT in memory for some seconds.  Otherwise a reader of small
- * pieces would fetch it again for each piece.
+ * pieces would fetch it again for each piece.  An ENDED range that a stream
+ * still holds is ARRIVED again when it is offered to the store once more.
  */
 
 #include <assert.h>
@@ -230,7 +232,7 @@ static void on_kept_expired(struct timer *t)
 void fetches_trim(struct fetcher *fetcher)
 {
 	struct fetches *all = &fetcher->fetches;
-	const uint64_t limit = all->max_kept + fetcher->prefetch.bytes;
+	const uint64_t limit = all->max_kept + fetcher->ahead.prefetch_bytes;
 	struct list *l, *next;
 	struct fetch *fetch;
 
@@ -371,12 +373,12 @@ static void on_delayed(struct timer *t)
 }
 
 static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
-			       uint32_t instead_of, bool exact)
+			       const struct fetch_options *o)
 {
 	struct fetch *fetch = mem_alloc(sizeof(*fetch));
 	struct fetcher *fetcher = f->fetcher;
 
-	choose_range(f, at, end, exact, &fetch->offset, &fetch->end);
+	choose_range(f, at, end, o->exact, &fetch->offset, &fetch->end);
 	assert(at >= fetch->offset && at < fetch->end);
 	fetch->state = FETCH_QUEUED;
 	fetch->file = f;
@@ -384,9 +386,15 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	f->users++;
 	fetch->refs = 1;
 	fetch->len = (size_t)(fetch->end - fetch->offset);
-	fetch->instead_of = instead_of;
+	fetch->instead_of = o->instead_of;
+	fetch->background = o->background;
+	fetch->preload = o->preload;
+	if (fetch_is_guess(fetch))
+		fetch->fill.purpose = STORE_FOR_PRELOAD;
+	fetch->given = o->given;
+	assert(!o->given || (fetch->offset == at && fetch->end <= end));
 	fetch->relayed =
-		!env_is_home(fetcher->env, fetch_block(fetch), instead_of);
+		!env_is_home(fetcher->env, fetch_block(fetch), o->instead_of);
 	fetch->cancelled = fetcher->fetches.stopped;
 	list_init(&fetch->waiting);
 	list_init(&fetch->queue);
@@ -395,13 +403,14 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	return fetch;
 }
 
-static struct fetch *fetch_submit(struct fetch *fetch, bool background)
+struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
+			  const struct fetch_options *o)
 {
-	struct fetcher *fetcher = fetch->file->fetcher;
+	struct fetcher *fetcher = f->fetcher;
+	struct fetch *fetch = fetch_new(f, at, end, o);
 	const uint64_t delay_ms =
-		scans_delay_ms(fetcher, &fetch->file->rules, fetch->len);
+		scans_delay_ms(fetcher, &f->rules, fetch->len);
 
-	fetch->background = background;
 	if (delay_ms && !fetch->cancelled) {
 		list_push_back(&fetcher->fetches.delayed, &fetch->queue);
 		loop_timer_start(fetcher->loop, &fetch->again, delay_ms,
@@ -412,46 +421,17 @@ static struct fetch *fetch_submit(struct fetch *fetch, bool background)
 	return fetch;
 }
 
-struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
-			  uint32_t instead_of)
+void fetch_claim(struct fetch *fetch, uint64_t load)
 {
-	return fetch_submit(fetch_new(f, at, end, instead_of, false), false);
-}
-
-struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end)
-{
-	return fetch_submit(fetch_new(f, at, end, 0, false), true);
-}
-
-struct fetch *fetch_start_guess(struct file *f, uint64_t at, uint64_t end)
-{
-	struct fetch *fetch = fetch_new(f, at, end, 0, false);
-
-	fetch->preload = true;
-	fetch->fill.purpose = STORE_FOR_PRELOAD;
-	return fetch_submit(fetch, false);
-}
-
-struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
-				uint32_t instead_of)
-{
-	return fetch_submit(fetch_new(f, at, end, instead_of, true), false);
-}
-
-struct fetch *fetch_start_given(struct file *f, uint64_t at, schema_bytes bytes)
-{
-	struct fetch *fetch = fetch_new(f, at, at + bytes.len, 0, true);
-
-	assert(fetch->offset == at && fetch->len <= bytes.len);
-	fetch->given = bytes.ptr;
-	fetch->preload = true;
-	fetch->fill.purpose = STORE_FOR_PRELOAD;
-	return fetch_submit(fetch, false);
+	fetch->wants_caching = true;
+	if (load)
+		fetch->load = load;
 }
 
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,
 		   uint32_t instead_of, bool skip_store)
 {
+	const struct fetch_options o = { .instead_of = instead_of };
 	struct fetch *fetch;
 
 	end = least(end, f->length);
@@ -463,7 +443,7 @@ void fetch_missing(struct file *f, uint64_t at, uint64_t end,
 			break;
 		fetch = fetch_find(f, at);
 		if (!fetch)
-			fetch = fetch_start(f, at, end, instead_of);
+			fetch = fetch_start(f, at, end, &o);
 		at = fetch->end;
 	}
 }
@@ -496,8 +476,8 @@ static bool begin_admitted(struct fetcher *fetcher)
 		fetcher->budget->held += buffer_cost(fetch->len);
 		list_push_back(&fetcher->fetches.active, &fetch->queue);
 		/* It may be set already, for a replica or a load. */
-		fetch->is_home |= env_is_home(fetcher->env, fetch_block(fetch),
-					      fetch->instead_of);
+		fetch->wants_caching |= env_is_home(
+			fetcher->env, fetch_block(fetch), fetch->instead_of);
 		if (!fetch->relayed)
 			storage_window_begin(fetch_window(fetch),
 					     &fetch->flight, fetch->len,
@@ -753,7 +733,7 @@ void fetch_note_delivery(struct fetch *fetch, size_t bytes)
 		passes && fetch->use.bytes + bytes > passes * fetch->len;
 	/* The store has taken another range since it refused this one. */
 	const bool is_admitting = !fetch->was_offered_again &&
-				  !fetch->file->fetcher->streams.refusing;
+				  !fetch->file->fetcher->ahead.refusing;
 
 	fetch->use.bytes += bytes;
 	if (fetch->kept_until_ms &&

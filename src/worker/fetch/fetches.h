@@ -42,24 +42,32 @@ struct fetches {
 	bool stopped; /* New fetches are cancelled at once. */
 };
 
+/* All zero means a fetch for a reader. */
+struct fetch_options {
+	uint32_t instead_of; /* as in read_request */
+	bool exact; /* Do not extend the range to all of a small file. */
+	/* For a load job.  The storage serves readers' fetches first. */
+	bool background;
+	/* For an automatic preload if `background` is set, and otherwise for a
+	 * guess of read-ahead (fetch_is_guess()). */
+	bool preload;
+	/* The bytes, if the caller already has them.  This needs `exact`, and a
+	 * range that starts at a page.  They must stay valid until the fetch
+	 * wakes its waiters. */
+	const char *given;
+};
+
 /* Returns the fetch that covers the offset `at`, or NULL. */
 struct fetch *fetch_find(const struct file *f, uint64_t at);
-/* Starts a fetch that covers `at` and extends up to about `end`.  `instead_of`
- * is as in read_request.  The metadata of `f` must be known, and `at` must be
- * within the file.  Runs no callback before it returns. */
+/* Starts a fetch that covers `at` and extends up to about `end`.  The metadata
+ * of `f` must be known, and `at` must be within the file.  Runs no callback
+ * before it returns. */
 struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
-			  uint32_t instead_of);
-/* The same for a load job.  The storage serves readers' fetches first. */
-struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end);
-/* The same for a guess of read-ahead (fetch_is_guess()). */
-struct fetch *fetch_start_guess(struct file *f, uint64_t at, uint64_t end);
-/* Like fetch_start(), but does not extend the range to all of a small file. */
-struct fetch *fetch_start_range(struct file *f, uint64_t at, uint64_t end,
-				uint32_t instead_of);
-/* The same for a guess whose bytes the caller already has.  `at` is the start
- * of a page.  The bytes must stay valid until the fetch wakes its waiters. */
-struct fetch *fetch_start_given(struct file *f, uint64_t at,
-				schema_bytes bytes);
+			  const struct fetch_options *o);
+/* A load needs the range cached here, even if its home is elsewhere, whoever
+ * started the fetch.  `load` is its number, or 0 for an automatic preload.
+ * A fetch that has already chosen its source keeps it. */
+void fetch_claim(struct fetch *fetch, uint64_t load);
 /* Starts parallel fetches for all missing ranges up to `end`.  With
  * `skip_store`, ranges that the store has are fetched too. */
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,

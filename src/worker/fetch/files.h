@@ -10,7 +10,6 @@
 #include "cluster/cluster.h"
 #include "store/store.h"
 #include "ufs/ufs.h"
-#include "worker/fetch/sweep.h"
 
 struct fetcher;
 
@@ -76,12 +75,20 @@ struct file {
 	bool shares_copy;    /* That replica may enter the pool. */
 	struct list waiting; /* struct file_wait */
 	struct list fetches;
-	/* For read-ahead: see streams.h and sweep.h. */
+	/* For read-ahead: see readahead/streams.h and sweep.h. */
 	struct list streams;
 	struct list held;  /* the fetches that its streams hold */
 	uint64_t read_end; /* how far a small file has been read in order */
 	uint64_t quickest_ms, quickest_until_ms;
-	struct file_sweep sweep;
+	struct {
+		struct sweep *running; /* or NULL */
+		/* It runs for an expected range, and does not wrap. */
+		bool is_guess;
+		uint64_t read_ms;
+		/* No new sweep: a range has failed or was not cached, or a
+		 * sweep has finished. */
+		bool refused;
+	} sweep;
 	/* The last error from the storage (0: none), its message and its time.
 	 * See file_failed(). */
 	int failed;

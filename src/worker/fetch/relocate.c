@@ -31,7 +31,7 @@ static bool relocate_awaits_home(const struct fetch *fetch)
 	uint32_t home = peer_set_lasting_home(set, block);
 
 	if (!env_is_lasting_home(fetcher->env, block) &&
-	    (fetch->is_home || fetch->instead_of ||
+	    (fetch->wants_caching || fetch->instead_of ||
 	     !peer_set_get_live(set, home)))
 		return true;
 	home = placement_home(&set->before, block);

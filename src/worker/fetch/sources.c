@@ -1,8 +1,9 @@
 /*
- * The table of sources.  A fetch reads from the first one that applies.  After
- * a miss the search starts at the top again, and each source skips the places
- * that it has tried.  But after a pool it only goes on: a pool may supply the
- * end of the range, and the sources above it cannot fill a gap in the middle.
+ * The table of sources.  A fetch reads from the first that has a place to try.
+ * After a miss the search starts at the top again, and each source skips the
+ * places that it has tried.  But after a pool it only goes on: a pool may
+ * supply the end of the range, and the sources above it cannot fill a gap in
+ * the middle.
  */
 
 #include "worker/fetch/sources.h"
@@ -24,7 +25,7 @@ static const struct source *const sources[] = {
 	&source_duplicates,   /* the same bytes in another mount */
 	&source_pool,         /* other jobs' files on this node */
 	&source_peer_pools,   /* the same on the job's other nodes */
-	&source_storage,      /* always applies */
+	&source_storage,      /* always has a place */
 };
 
 const struct source *sources_next(struct fetch *fetch,
@@ -37,7 +38,7 @@ const struct source *sources_next(struct fetch *fetch,
 			continue;
 	for (;; i++) {
 		assert(i < ARRAY_SIZE(sources));
-		if (sources[i]->applies(fetch))
+		if (sources[i]->choose(fetch))
 			return sources[i];
 	}
 }

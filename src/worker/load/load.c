@@ -164,19 +164,18 @@ static struct fetch *load_fetch(struct file_load *l, uint64_t at)
 		.file = l->file->id,
 		.index = block ? (uint32_t)(at / block) : 0,
 	};
+	const struct fetch_options o = {
+		.background = l->background || is_preload(l),
+		.preload = is_preload(l),
+	};
 	struct fetch *fetch;
 
 	load_order_wants(l->order, id, l->item->copies,
 			 &l->file->replicate_from);
-	if (is_preload(l)) {
+	if (o.preload)
 		first_reads_note_preload(l->loads, l->file, l->end - at);
-		fetch = fetch_start_background(l->file, at, l->end);
-		fetch->preload = true;
-	} else if (l->background) {
-		fetch = fetch_start_background(l->file, at, at + FETCH_UNIT);
-	} else {
-		fetch = fetch_start(l->file, at, at + FETCH_UNIT, 0);
-	}
+	fetch = fetch_start(l->file, at, o.preload ? l->end : at + FETCH_UNIT,
+			    &o);
 	l->fetched += fetch->len;
 	if (l->limit)
 		job_limit_charge(l->limit, fetch->len);
@@ -202,9 +201,7 @@ static void load_ahead(struct file_load *l)
 		}
 		if (!fetch)
 			fetch = load_fetch(l, at);
-		if (!is_preload(l))
-			fetch->load = l->loads->number;
-		fetch->is_home = true; /* a copy is kept as well */
+		fetch_claim(fetch, is_preload(l) ? 0 : l->loads->number);
 		at = fetch->end;
 		if (fetch->state == FETCH_KEPT && !is_preload(l))
 			fetch_offer_again(fetch);

@@ -31,6 +31,7 @@
 #include "worker/fetch/sources/duplicates.h"
 #include "worker/read/offer.h"
 #include "worker/read/reads.h"
+#include "worker/readahead/readahead.h"
 
 #define MAX_READ (16u << 20) /* bytes of one call */
 

@@ -184,7 +184,7 @@ void local_replicas_note_fetched(struct replicas *replicas, struct fetch *fetch)
 	struct relayed_range *r;
 
 	/* A slow disk must leave buffers for the primary copies. */
-	if (fetch->is_home || fetch->unsettled ||
+	if (fetch->wants_caching || fetch->unsettled ||
 	    !copy_is_wanted(replicas, f) ||
 	    replicas->filling + fetch->len >
 		    replicas->fetcher->fetches.max_filling / 2)

@@ -77,14 +77,14 @@ static bool request_part(struct fetch *fetch, uint32_t worker,
 	return true;
 }
 
-static bool broadcast_source_applies(struct fetch *fetch)
+static bool broadcast_source_choose(struct fetch *fetch)
 {
 	const uint32_t self = fetch->file->fetcher->env->id;
 	const uint32_t home = home_of(fetch);
 
 	return fetch->broadcast.state == BROADCAST_NOT_TRIED &&
-	       !fetch->is_home && !fetch->instead_of && self && home != self &&
-	       fetch->file->length >= BROADCAST_MIN_BYTES &&
+	       !fetch->wants_caching && !fetch->instead_of && self &&
+	       home != self && fetch->file->length >= BROADCAST_MIN_BYTES &&
 	       available_peer(fetch, home);
 }
 
@@ -162,7 +162,7 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 }
 
 const struct source source_broadcast = {
-	.applies = broadcast_source_applies,
+	.choose = broadcast_source_choose,
 	.start = broadcast_source_start,
 	.cancel = source_call_cancel,
 };

@@ -65,7 +65,7 @@ static void draft_source_read(struct draft_source *s)
 
 /* ---- on this worker ---- */
 
-static bool local_draft_applies(struct fetch *fetch)
+static bool local_draft_choose(struct fetch *fetch)
 {
 	const struct file *f = fetch->file;
 	struct store_draft_state st;
@@ -82,13 +82,13 @@ static void local_draft_start(struct fetch *fetch)
 }
 
 const struct source source_local_draft = {
-	.applies = local_draft_applies,
+	.choose = local_draft_choose,
 	.start = local_draft_start,
 };
 
 /* ---- on other workers ---- */
 
-static bool remote_draft_applies(struct fetch *fetch)
+static bool remote_draft_choose(struct fetch *fetch)
 {
 	return fetch->file->staged.draft != 0;
 }
@@ -145,6 +145,6 @@ static void remote_draft_start(struct fetch *fetch)
 }
 
 const struct source source_remote_draft = {
-	.applies = remote_draft_applies,
+	.choose = remote_draft_choose,
 	.start = remote_draft_start,
 };

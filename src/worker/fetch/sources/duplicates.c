@@ -59,7 +59,7 @@ static bool duplicates_next(struct fetch *fetch, struct duplicate_place *out)
 	return is_new;
 }
 
-static bool duplicates_applies(struct fetch *fetch)
+static bool duplicates_choose(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	struct duplicate_place *at = &fetch->duplicates.place;
@@ -88,7 +88,7 @@ static void duplicates_start(struct fetch *fetch)
 }
 
 const struct source source_duplicates = {
-	.applies = duplicates_applies,
+	.choose = duplicates_choose,
 	.start = duplicates_start,
 	.cancel = source_call_cancel,
 };

@@ -6,7 +6,7 @@
 
 #include "worker/fetch/fetcher.h"
 
-static bool given_applies(struct fetch *fetch)
+static bool given_choose(struct fetch *fetch)
 {
 	return fetch->given != NULL;
 }
@@ -30,6 +30,6 @@ static void given_start(struct fetch *fetch)
 }
 
 const struct source source_given = {
-	.applies = given_applies,
+	.choose = given_choose,
 	.start = given_start,
 };

@@ -1,6 +1,6 @@
 /*
  * Takes a range from the memory of the fetch's creator, which has got the bytes
- * from the storage in another way (fetch_start_given()).
+ * from the storage in another way (fetch_options.given).
  *
  * Runs on the worker's loop.
  */

@@ -21,7 +21,7 @@ bool own_store_has(const struct fetch *fetch, uint64_t id)
 			     fetch_gap(fetch)) >= fetch_gap(fetch);
 }
 
-static bool own_store_applies(struct fetch *fetch)
+static bool own_store_choose(struct fetch *fetch)
 {
 	const bool is_due = fetch->own_store_is_due;
 
@@ -69,6 +69,6 @@ static void own_store_on_read(struct store_req *req, ssize_t n)
 }
 
 const struct source source_own_store = {
-	.applies = own_store_applies,
+	.choose = own_store_choose,
 	.start = own_store_start,
 };

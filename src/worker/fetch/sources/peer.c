@@ -74,7 +74,7 @@ static struct peer *next_peer(const struct fetcher *fetcher,
 	return p;
 }
 
-static bool peer_source_applies(struct fetch *fetch)
+static bool peer_source_choose(struct fetch *fetch)
 {
 	const struct peer *p = fetch->cancelled
 				       ? NULL
@@ -147,7 +147,7 @@ static void on_peer(struct rpc_pending *p, int code, const void *reply)
 }
 
 const struct source source_peer = {
-	.applies = peer_source_applies,
+	.choose = peer_source_choose,
 	.start = peer_source_start,
 	.cancel = source_call_cancel,
 };

@@ -202,7 +202,7 @@ static void peer_pools_on_read(struct rpc_pending *p, int code,
 }
 
 const struct source source_peer_pools = {
-	.applies = pool_source_has_missed,
+	.choose = pool_source_has_missed,
 	.start = peer_pools_start,
 	.cancel = source_call_cancel,
 	.is_tried_once = true,

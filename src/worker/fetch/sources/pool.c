@@ -105,7 +105,7 @@ static bool pool_source_lacks_mount(const struct file *f)
 	       storage_watch_relay(mounts, f->mount);
 }
 
-static bool pool_source_applies(struct fetch *fetch)
+static bool pool_source_choose(struct fetch *fetch)
 {
 	assert(!fetch->pool.source && !fetch->kept_tail);
 	return fetch->file->fetcher->pool.is_open && !fetch->cancelled &&
@@ -156,7 +156,7 @@ static void pool_source_claim(struct pool_source *s)
 	const struct claims *all = &s->fetcher->pool.claims;
 	const uint64_t period = claims_period();
 
-	if (s->fetch->is_home && !s->fetch->file->rules.never &&
+	if (s->fetch->wants_caching && !s->fetch->file->rules.never &&
 	    !s->fetcher->pool.is_full)
 		s->is_contested = !claim_take(all, &s->claim, period);
 	else
@@ -337,7 +337,7 @@ static void pool_source_renew(struct timer *t)
 
 /* A wait for a claim checks `fetch->cancelled` at each poll. */
 const struct source source_pool = {
-	.applies = pool_source_applies,
+	.choose = pool_source_choose,
 	.start = pool_source_start,
 	.is_tried_once = true,
 };

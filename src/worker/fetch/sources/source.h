@@ -19,9 +19,9 @@
 struct fetch;
 
 struct source {
-	/* Returns whether there is a place to try.  If so, `start` follows at
-	 * once, so this may choose the place and record it as tried. */
-	bool (*applies)(struct fetch *fetch);
+	/* Chooses a place to try, and may record it as tried.  Returns false if
+	 * there is none.  Otherwise `start` follows at once. */
+	bool (*choose)(struct fetch *fetch);
 	void (*start)(struct fetch *fetch);
 	/* Makes the last report come soon.  `fetch->cancelled` is already set.
 	 * NULL if the source has no request that can be cancelled. */

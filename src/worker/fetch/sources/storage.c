@@ -41,7 +41,7 @@ static void on_relayed(struct rpc_pending *p, int code, const void *reply);
 static void on_rerouted(struct storage_use *use);
 static void storage_source_done(struct fetch *fetch, int code);
 
-static bool storage_source_applies(struct fetch *fetch ATTR_UNUSED)
+static bool storage_source_choose(struct fetch *fetch ATTR_UNUSED)
 {
 	return true;
 }
@@ -483,7 +483,7 @@ int storage_source_note_failure(struct fetch *fetch, int code, struct err *err)
 	}
 	if (code != -ESTALE)
 		history_note_file(f, OUTCOME_FAILED, code);
-	if ((fetch_is_guess(fetch) || sweep_is_guess(f)) && !fetch->awaited)
+	if ((fetch_is_guess(fetch) || f->sweep.is_guess) && !fetch->awaited)
 		log_info("guess failed",
 			 "file=%" PRIu64 " path=%s error=\"%s\"", f->id,
 			 f->path, err->msg);
@@ -497,7 +497,7 @@ int storage_source_note_failure(struct fetch *fetch, int code, struct err *err)
 }
 
 const struct source source_storage = {
-	.applies = storage_source_applies,
+	.choose = storage_source_choose,
 	.start = storage_source_start,
 	.cancel = storage_source_cancel,
 };

@@ -16,7 +16,7 @@
  * may ignore the error, since the actual read tries again.
  */
 
-#include "worker/fetch/prefetch.h"
+#include "worker/readahead/prefetch.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@
 #include "base/amount.h"
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
-#include "worker/fetch/fetcher.h"
+#include "worker/readahead/state.h"
 
 /* A call prefetches at most this much.  Read-ahead fetches the rest. */
 #define MAX_CALL_BYTES (UINT64_C(16) << 20)
@@ -63,7 +63,7 @@ static void prefetch_call_fetched(struct prefetch_call *a)
 {
 	if (a->fetching) {
 		a->lane->fetching--;
-		a->fetcher->prefetch.fetching--;
+		a->fetcher->readahead->prefetch.fetching--;
 	}
 	a->fetching = false;
 }
@@ -76,7 +76,7 @@ static void prefetch_call_end(struct prefetch_call *a)
 	list_remove(&a->link);
 	prefetch_call_fetched(a);
 	if (a->has_begun) {
-		fetcher->prefetch.bytes -= a->len;
+		fetcher->ahead.prefetch_bytes -= a->len;
 		a->file->ahead--;
 		fetches_trim(fetcher);
 	}
@@ -161,6 +161,7 @@ static void prefetch_call_step(struct prefetch_call *a)
 
 static void prefetch_call_guess(struct prefetch_call *a)
 {
+	const struct fetch_options o = { .preload = true };
 	struct file *f = a->file;
 	uint64_t at = readahead_first_missing(f, 0, a->len);
 
@@ -168,7 +169,7 @@ static void prefetch_call_guess(struct prefetch_call *a)
 		metric_add(METRIC_guessed_files, 1);
 	while (at < a->len)
 		at = readahead_first_missing(
-			f, fetch_start_guess(f, at, a->len)->end, a->len);
+			f, fetch_start(f, at, a->len, &o)->end, a->len);
 }
 
 /* Runs once the file's info and the set of workers are known. */
@@ -181,7 +182,7 @@ static void prefetch_call_fetch(struct prefetch_call *a)
 	if (a->expected_len)
 		sweep_expect(a->file, a->expected_at, a->expected_len);
 	if (a->len > f->length) {
-		a->fetcher->prefetch.bytes -= a->len - f->length;
+		a->fetcher->ahead.prefetch_bytes -= a->len - f->length;
 		a->len = f->length;
 	}
 	a->fetched_some =
@@ -214,11 +215,11 @@ static void on_info(struct file_wait *wait, int code, const struct err *err)
 
 static void prefetch_call_begin(struct prefetch_call *a)
 {
-	struct prefetch_queue *p = &a->fetcher->prefetch;
+	struct prefetch_queue *p = &a->fetcher->readahead->prefetch;
 
 	list_remove(&a->link);
 	list_push_back(&p->begun, &a->link);
-	p->bytes += a->len;
+	a->fetcher->ahead.prefetch_bytes += a->len;
 	p->fetching++;
 	a->lane->fetching++;
 	a->fetching = a->has_begun = true;
@@ -232,14 +233,15 @@ static void prefetch_call_begin(struct prefetch_call *a)
 
 static bool prefetch_call_may_begin(const struct prefetch_call *a)
 {
-	const struct prefetch_queue *p = &a->fetcher->prefetch;
+	const uint64_t bytes = a->fetcher->ahead.prefetch_bytes;
+	const uint64_t max = a->fetcher->ahead.prefetch_max;
 	const struct prefetch_lane *lane = a->lane;
 
 	if (lane->fetching >= a->max_fetching)
 		return false;
 	if (!a->is_guess)
-		return !p->bytes || p->bytes + a->len <= p->max_bytes;
-	return (!p->bytes || p->bytes + a->len <= p->max_bytes / 2) &&
+		return !bytes || bytes + a->len <= max;
+	return (!bytes || bytes + a->len <= max / 2) &&
 	       (lane->fetching *
 				most(a->len, STORAGE_WINDOW_MIN / GUESSES_MIN) <
 			STORAGE_WINDOW_MIN ||
@@ -261,7 +263,7 @@ static bool lane_begin_next(const struct prefetch_lane *lane)
 /* Starts waiting calls within the limits.  The lanes take turns. */
 static void begin_waiting(struct fetcher *fetcher)
 {
-	struct prefetch_queue *p = &fetcher->prefetch;
+	struct prefetch_queue *p = &fetcher->readahead->prefetch;
 	struct prefetch_lane *lane;
 	struct list turns, *l;
 
@@ -283,7 +285,7 @@ static void begin_waiting(struct fetcher *fetcher)
 static void prefetch_call_queue(struct prefetch_call *a, uint32_t mount,
 				unsigned max_fetching)
 {
-	struct list *lanes = &a->fetcher->prefetch.lanes;
+	struct list *lanes = &a->fetcher->readahead->prefetch.lanes;
 
 	for (struct list *l = lanes->next; l != lanes; l = l->next)
 		if (list_entry(l, struct prefetch_lane, link)->mount == mount)
@@ -358,7 +360,7 @@ static void on_info_to_check(struct file_wait *wait, int code,
 
 static void prefetch_call_check(struct prefetch_call *a)
 {
-	list_push_back(&a->fetcher->prefetch.checking, &a->link);
+	list_push_back(&a->fetcher->readahead->prefetch.checking, &a->link);
 	a->file = file_get(a->fetcher, a->id);
 	a->info.done = on_info_to_check;
 	if (file_await_info(a->file, &a->info))
@@ -411,8 +413,8 @@ void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
 	a->call = call;
 	a->id = req->id;
 	a->len = req->len < MAX_CALL_BYTES ? req->len : MAX_CALL_BYTES;
-	if (a->len > fetcher->prefetch.max_bytes)
-		a->len = fetcher->prefetch.max_bytes;
+	if (a->len > fetcher->ahead.prefetch_max)
+		a->len = fetcher->ahead.prefetch_max;
 	a->epoch = req->epoch;
 	a->stream_at = req->stream_at;
 	a->window = req->window;
@@ -434,10 +436,10 @@ void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
 
 void prefetch_open(struct fetcher *fetcher)
 {
-	list_init(&fetcher->prefetch.lanes);
-	list_init(&fetcher->prefetch.checking);
-	list_init(&fetcher->prefetch.begun);
-	fetcher->prefetch.max_bytes = fetcher->budget->limits.max_ahead;
+	list_init(&fetcher->readahead->prefetch.lanes);
+	list_init(&fetcher->readahead->prefetch.checking);
+	list_init(&fetcher->readahead->prefetch.begun);
+	fetcher->ahead.prefetch_max = fetcher->budget->limits.max_ahead;
 }
 
 /* Ends the calls as a cancellation would, but with a normal reply. */
@@ -454,7 +456,7 @@ static void stop_all(struct list *calls)
 
 void prefetch_stop(struct fetcher *fetcher)
 {
-	struct prefetch_queue *p = &fetcher->prefetch;
+	struct prefetch_queue *p = &fetcher->readahead->prefetch;
 	struct prefetch_lane *lane;
 	struct list *l;
 

@@ -1,11 +1,11 @@
-/* Implements readahead_patterns.h. */
+/* Implements patterns.h. */
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "worker/fetch/fetcher.h"
+#include "worker/readahead/state.h"
 
 #define PATTERNS_MAX 1024
 
@@ -27,7 +27,7 @@ struct file_pattern {
 
 static struct file_family *family_get(const struct file *f)
 {
-	struct map *families = &f->fetcher->readahead.families;
+	struct map *families = &f->fetcher->readahead->patterns.families;
 	const char *slash = strrchr(f->path, '/');
 	const char *name = slash ? slash : f->path, *dot = strrchr(name, '.');
 	const uint32_t dir =
@@ -45,12 +45,12 @@ static struct file_family *family_get(const struct file *f)
 	return family;
 }
 
-static void pattern_free(struct readahead *all, struct list *link)
+static void pattern_free(struct patterns *all, struct list *link)
 {
 	struct file_pattern *p = list_entry(link, struct file_pattern, link);
 
 	list_remove(link);
-	map_remove(&all->patterns, p->id);
+	map_remove(&all->by_file, p->id);
 	access_pattern_close(&p->access);
 	if (--p->family->files == 0)
 		free(map_remove(&all->families, p->family->key));
@@ -59,15 +59,15 @@ static void pattern_free(struct readahead *all, struct list *link)
 
 struct access_pattern *readahead_pattern(const struct file *f)
 {
-	struct readahead *all = &f->fetcher->readahead;
-	struct file_pattern *p = map_get(&all->patterns, f->id);
+	struct patterns *all = &f->fetcher->readahead->patterns;
+	struct file_pattern *p = map_get(&all->by_file, f->id);
 
 	if (p && p->length == f->length) {
 		list_remove(&p->link);
 	} else {
 		if (p)
 			pattern_free(all, &p->link);
-		if (all->patterns.used == PATTERNS_MAX)
+		if (all->by_file.used == PATTERNS_MAX)
 			pattern_free(all, list_pop_front(&all->by_age));
 		p = mem_alloc(sizeof(*p));
 		p->id = f->id;
@@ -75,38 +75,38 @@ struct access_pattern *readahead_pattern(const struct file *f)
 		p->family = family_get(f);
 		access_pattern_init(&p->access, &p->family->history, f->path,
 				    f->length, f->fetcher->env->block_size);
-		map_put(&all->patterns, f->id, p);
+		map_put(&all->by_file, f->id, p);
 	}
 	list_push_back(&all->by_age, &p->link);
 	return &p->access;
 }
 
-void readahead_init(struct fetcher *fetcher)
+void patterns_init(struct fetcher *fetcher)
 {
-	map_init(&fetcher->readahead.patterns);
-	map_init(&fetcher->readahead.families);
-	list_init(&fetcher->readahead.by_age);
+	map_init(&fetcher->readahead->patterns.by_file);
+	map_init(&fetcher->readahead->patterns.families);
+	list_init(&fetcher->readahead->patterns.by_age);
 }
 
-void readahead_forget(struct fetcher *fetcher)
+void patterns_forget(struct fetcher *fetcher)
 {
 	struct list *l;
 
-	while ((l = list_pop_front(&fetcher->readahead.by_age)))
-		pattern_free(&fetcher->readahead, l);
+	while ((l = list_pop_front(&fetcher->readahead->patterns.by_age)))
+		pattern_free(&fetcher->readahead->patterns, l);
 }
 
-void readahead_close(struct fetcher *fetcher)
+void patterns_close(struct fetcher *fetcher)
 {
-	readahead_forget(fetcher);
-	map_close(&fetcher->readahead.patterns);
-	map_close(&fetcher->readahead.families);
+	patterns_forget(fetcher);
+	map_close(&fetcher->readahead->patterns.by_file);
+	map_close(&fetcher->readahead->patterns.families);
 }
 
 void readahead_note_loss(const struct file *f, uint64_t run)
 {
 	struct file_pattern *p =
-		map_get(&f->fetcher->readahead.patterns, f->id);
+		map_get(&f->fetcher->readahead->patterns.by_file, f->id);
 
 	if (p)
 		access_pattern_note_loss(&p->access, run);
@@ -115,7 +115,7 @@ void readahead_note_loss(const struct file *f, uint64_t run)
 uint64_t *readahead_family_lead(const struct file *f)
 {
 	struct file_pattern *p =
-		map_get(&f->fetcher->readahead.patterns, f->id);
+		map_get(&f->fetcher->readahead->patterns.by_file, f->id);
 
 	return p ? &p->family->lead : NULL;
 }

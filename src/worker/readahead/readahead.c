@@ -6,7 +6,7 @@
  */
 
 #include "base/amount.h"
-#include "worker/fetch/fetcher.h"
+#include "worker/readahead/state.h"
 
 static struct access_advice advise_small(struct file *f,
 					 const struct readahead_read *read)
@@ -62,9 +62,11 @@ void readahead_fetch(struct file *f, const struct readahead_read *read,
 	const struct access_advice *a = &read->advice;
 	const uint64_t share = streams_share(f, a->run);
 	/* All of a small file would not stay in memory until it is read. */
-	const bool exact = f->fetcher->streams.refusing &&
+	const bool exact = f->fetcher->ahead.refusing &&
 			   a->kind == ACCESS_SEQUENTIAL &&
 			   (a->continues || share < a->ahead);
+	const struct fetch_options o = { .instead_of = instead_of,
+					 .exact = exact };
 	uint64_t end = readahead_part_end(f, read->end - 1);
 
 	if (a->edge != read->end) /* backward, or late */
@@ -72,9 +74,7 @@ void readahead_fetch(struct file *f, const struct readahead_read *read,
 	else if (!a->whole || !f->sweep.running)
 		end = least(end, a->edge + least(a->ahead, share));
 	while ((at = readahead_first_missing(f, at, read->end)) < read->end)
-		at = (exact ? fetch_start_range : fetch_start)(f, at, end,
-							       instead_of)
-			     ->end;
+		at = fetch_start(f, at, end, &o)->end;
 }
 
 void readahead_continue(struct file *f, struct readahead_read *read,

@@ -7,8 +7,8 @@
  */
 #pragma once
 
-#include "worker/fetch/readahead_parts.h"
-#include "worker/fetch/readahead_patterns.h"
+#include "worker/readahead/parts.h"
+#include "worker/readahead/patterns.h"
 
 /* What read-ahead knows about one read.  Zero it. */
 struct readahead_read {

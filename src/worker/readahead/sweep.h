@@ -20,21 +20,11 @@
 
 struct file;
 
-struct file_sweep {
-	struct sweep *running; /* or NULL */
-	uint64_t read_ms;
-	/* No new sweep: a range has failed or was not cached, or a sweep has
-	 * finished. */
-	bool refused;
-};
-
 /* Records the time of a read.  Returns whether it ends a pause. */
 bool sweep_note_read(struct file *f);
 /* Starts a sweep if possible, and has it fetch first what the reader at
  * `offset` needs next.  Returns whether a sweep is running. */
 bool sweep_follow(struct file *f, uint64_t offset, bool backward);
-/* Whether a sweep for an expected range is running. */
-bool sweep_is_guess(const struct file *f);
 /* Starts or extends a sweep for an expected range, which counts as a read.  `f`
  * has its info. */
 void sweep_expect(struct file *f, uint64_t offset, uint64_t len);

@@ -24,13 +24,13 @@
  * again.
  */
 
-#include "worker/fetch/streams.h"
+#include "worker/readahead/streams.h"
 
 #include <stdlib.h>
 
 #include "base/amount.h"
 #include "base/mem.h"
-#include "worker/fetch/fetcher.h"
+#include "worker/readahead/state.h"
 
 /* Some fetches take this many times as long as the quickest. */
 #define GAIN 3
@@ -141,8 +141,7 @@ static struct readahead_stream *stream_find(const struct file *f, uint64_t run)
 
 static uint64_t free_memory(const struct fetcher *fetcher)
 {
-	return excess(fetcher->budget->max_held / 3,
-		      fetcher->streams.held_bytes);
+	return excess(fetcher->budget->max_held / 3, fetcher->ahead.held_bytes);
 }
 
 /* `s` is NULL for a stream that has yet to start. */
@@ -171,7 +170,7 @@ static void stream_hold(struct readahead_stream *s, struct fetch *fetch)
 	if (fetch->streams++)
 		return;
 	list_push_back(&s->file->held, &fetch->held);
-	s->file->fetcher->streams.held_bytes += fetch->len;
+	s->file->fetcher->ahead.held_bytes += fetch->len;
 }
 
 static void stream_release(struct readahead_stream *s, struct stream_hold *h)
@@ -183,7 +182,7 @@ static void stream_release(struct readahead_stream *s, struct stream_hold *h)
 	s->held_bytes -= fetch->len;
 	if (--fetch->streams == 0) {
 		list_remove(&fetch->held);
-		s->file->fetcher->streams.held_bytes -= fetch->len;
+		s->file->fetcher->ahead.held_bytes -= fetch->len;
 	}
 	fetch_put(fetch);
 }
@@ -234,7 +233,7 @@ static void stream_end(struct readahead_stream *s)
 	list_remove(&s->link);
 	list_remove(&s->of_file);
 	list_remove(&s->blocked);
-	s->file->fetcher->streams.n--;
+	s->file->fetcher->readahead->streams.n--;
 	while ((l = list_pop_front(&s->holds)))
 		stream_release(s, list_entry(l, struct stream_hold, link));
 	file_put(s->file);
@@ -302,8 +301,9 @@ static void stream_inherit(struct readahead_stream *s)
 	if (!lead || *lead <= s->window || !stream_may_be_trusted(s))
 		return;
 	s->is_trusted = true;
-	s->window = most(s->window, least(*lead, free_memory(fetcher) /
-							 fetcher->streams.n));
+	s->window = most(s->window,
+			 least(*lead, free_memory(fetcher) /
+					      fetcher->readahead->streams.n));
 	*lead /= 4;
 }
 
@@ -350,28 +350,28 @@ static struct readahead_stream *stream_new(struct file *f,
 	if (!a->continues && a->ahead > s->window) /* Earlier runs were long. */
 		s->window *= 2;
 	s->read_ms = s->sized_ms = loop_now_ms(fetcher->loop);
-	s->read_at = fetcher->streams.reads;
-	s->returns_at = fetcher->streams.returns;
+	s->read_at = fetcher->readahead->streams.reads;
+	s->returns_at = fetcher->readahead->streams.returns;
 	list_init(&s->holds);
 	list_init(&s->blocked);
 	list_push_back(&f->streams, &s->of_file);
-	list_push_back(&fetcher->streams.all, &s->link);
-	fetcher->streams.n++;
+	list_push_back(&fetcher->readahead->streams.all, &s->link);
+	fetcher->readahead->streams.n++;
 	loop_timer_start(fetcher->loop, &s->idle, IDLE_MS, on_idle);
 	return s;
 }
 
 static struct readahead_stream *oldest_stream(const struct fetcher *fetcher)
 {
-	return list_entry(fetcher->streams.all.next, struct readahead_stream,
-			  link);
+	return list_entry(fetcher->readahead->streams.all.next,
+			  struct readahead_stream, link);
 }
 
 bool streams_end_idle(struct fetcher *fetcher)
 {
 	struct readahead_stream *s;
 
-	if (!fetcher->streams.n)
+	if (!fetcher->readahead->streams.n)
 		return false;
 	s = oldest_stream(fetcher);
 	if (stream_idle_ms(s) < HOLD_MS)
@@ -384,7 +384,7 @@ bool streams_end_idle(struct fetcher *fetcher)
 /* Like streams_end_idle(), but spares a stream whose pause is a usual one. */
 static bool streams_end_abandoned(struct fetcher *fetcher)
 {
-	const struct streams *all = &fetcher->streams;
+	const struct streams *all = &fetcher->readahead->streams;
 	const struct readahead_stream *s;
 
 	if (!all->n)
@@ -422,7 +422,7 @@ static void streams_release_overtaken(const struct file *f)
 static void stream_make_room(const struct readahead_stream *s)
 {
 	struct fetcher *fetcher = s->file->fetcher;
-	const struct streams *all = &fetcher->streams;
+	const struct streams *all = &fetcher->readahead->streams;
 	const bool is_fast =
 		s->advice.span > s->paused_at + STREAM_FIRST_WINDOW;
 	const uint64_t need = least(s->window, s->advice.ahead);
@@ -462,7 +462,7 @@ static void streams_release_cached(const struct fetch *fetch)
 	struct stream_hold *h;
 
 	if (!fetch->streams ||
-	    free_memory(f->fetcher) >= f->fetcher->streams.held_bytes ||
+	    free_memory(f->fetcher) >= f->fetcher->ahead.held_bytes ||
 	    store_preload_room(f->fetcher->store, &f->rules) <
 		    f->fetcher->budget->max_held)
 		return;
@@ -485,7 +485,7 @@ void streams_note_outcome(const struct fetch *fetch, bool cached)
 	struct list *l;
 
 	if (!fetch_is_guess(fetch))
-		f->fetcher->streams.refusing = !cached;
+		f->fetcher->ahead.refusing = !cached;
 	if (cached)
 		streams_release_cached(fetch);
 	while (cached && fetch->len == f->length &&
@@ -495,17 +495,17 @@ void streams_note_outcome(const struct fetch *fetch, bool cached)
 
 void streams_init(struct fetcher *fetcher)
 {
-	list_init(&fetcher->streams.all);
-	list_init(&fetcher->streams.blocked);
-	list_init(&fetcher->streams.resume.link);
+	list_init(&fetcher->readahead->streams.all);
+	list_init(&fetcher->readahead->streams.blocked);
+	list_init(&fetcher->readahead->streams.resume.link);
 }
 
 void streams_stop(struct fetcher *fetcher)
 {
 	struct list *l;
 
-	loop_timer_stop(&fetcher->streams.resume);
-	while ((l = list_pop_front(&fetcher->streams.all)))
+	loop_timer_stop(&fetcher->readahead->streams.resume);
+	while ((l = list_pop_front(&fetcher->readahead->streams.all)))
 		stream_end(list_entry(l, struct readahead_stream, link));
 }
 
@@ -551,14 +551,15 @@ static struct fetch *stream_start_fetch(const struct readahead_stream *s,
 	const uint64_t at = stream_offset(s, s->lead);
 	const uint64_t max_len = read_limits_max_len(
 		&s->file->fetcher->mounts->limits, s->file->mount);
+	const struct fetch_options o = { .exact = true };
 	uint64_t from = at / STORE_PAGE * STORE_PAGE;
 
 	if (!stream_is_backward(s))
-		return fetch_start_range(s->file, at, at + len, 0);
+		return fetch_start(s->file, at, at + len, &o);
 	while (from > at + 1 - len && at - from + STORE_PAGE < max_len &&
 	       readahead_first_missing(s->file, from - 1, from) < from)
 		from -= STORE_PAGE;
-	return fetch_start_range(s->file, from, at + 1, 0);
+	return fetch_start(s->file, from, at + 1, &o);
 }
 
 /* Returns whether the next fetch may start now.  If not, the stream continues
@@ -575,7 +576,8 @@ static bool stream_take_turn(struct readahead_stream *s)
 	     !env_is_home(f->fetcher->env, block, 0)))
 		return true;
 	if (list_empty(&s->blocked))
-		list_push_back(&f->fetcher->streams.blocked, &s->blocked);
+		list_push_back(&f->fetcher->readahead->streams.blocked,
+			       &s->blocked);
 	return false;
 }
 
@@ -668,7 +670,7 @@ static void on_room(struct timer *t)
 
 void streams_note_room(struct fetcher *fetcher)
 {
-	struct streams *all = &fetcher->streams;
+	struct streams *all = &fetcher->readahead->streams;
 
 	if (!list_empty(&all->blocked) && list_empty(&all->resume.link))
 		loop_timer_start(fetcher->loop, &all->resume, 0, on_room);
@@ -772,14 +774,14 @@ static void stream_advance(struct readahead_stream *s,
 		s->has_paused = true;
 	}
 	if (stream_idle_ms(s) >= HOLD_MS) {
-		fetcher->streams.returns++;
-		fetcher->streams.pause_ms = stream_idle_ms(s);
+		fetcher->readahead->streams.returns++;
+		fetcher->readahead->streams.pause_ms = stream_idle_ms(s);
 	}
-	s->returns_at = fetcher->streams.returns;
+	s->returns_at = fetcher->readahead->streams.returns;
 	s->read_ms = loop_now_ms(fetcher->loop);
-	s->read_at = ++fetcher->streams.reads;
+	s->read_at = ++fetcher->readahead->streams.reads;
 	list_remove(&s->link);
-	list_push_back(&fetcher->streams.all, &s->link);
+	list_push_back(&fetcher->readahead->streams.all, &s->link);
 	if (stream_distance(s, a->edge, s->advice.edge))
 		return;
 	s->lead = excess(s->lead, stream_distance(s, s->advice.edge, a->edge));

@@ -19,7 +19,7 @@
 
 #include "base/list.h"
 #include "runtime/loop/loop.h"
-#include "worker/fetch/readahead.h"
+#include "worker/readahead/readahead.h"
 
 #define STREAM_FIRST_WINDOW (4 * ACCESS_UNIT)
 
@@ -30,9 +30,7 @@ struct streams {
 	unsigned n;
 	struct list blocked; /* those that wait for fetches to end */
 	struct timer resume;
-	uint64_t held_bytes;
 	uint64_t reads; /* counts the reads that had read-ahead advised */
-	bool refusing;  /* The latest fetch was not cached. */
 	/* Counts the reads that ended a long pause, and times the latest. */
 	uint64_t returns, pause_ms;
 };

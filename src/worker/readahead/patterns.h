@@ -12,16 +12,16 @@
 struct file;
 struct fetcher;
 
-struct readahead {
-	struct map patterns; /* by file id */
+struct patterns {
+	struct map by_file;  /* by file id */
 	struct list by_age;  /* the same, least recently read first */
 	struct map families; /* by a hash of directory and suffix */
 };
 
-void readahead_init(struct fetcher *fetcher);
+void patterns_init(struct fetcher *fetcher);
 /* Frees all patterns. */
-void readahead_forget(struct fetcher *fetcher);
-void readahead_close(struct fetcher *fetcher);
+void patterns_forget(struct fetcher *fetcher);
+void patterns_close(struct fetcher *fetcher);
 
 /* Returns the file's pattern, creating it if necessary. */
 struct access_pattern *readahead_pattern(const struct file *f);

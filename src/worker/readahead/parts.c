@@ -1,6 +1,6 @@
-/* Implements readahead_parts.h. */
+/* Implements parts.h. */
 
-#include "worker/fetch/fetcher.h"
+#include "worker/readahead/state.h"
 
 uint64_t readahead_part_size(const struct file *f)
 {

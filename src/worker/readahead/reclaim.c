@@ -1,8 +1,8 @@
 /* Implements reclaim.h. */
 
-#include "worker/fetch/reclaim.h"
+#include "worker/readahead/reclaim.h"
 
-#include "worker/fetch/fetcher.h"
+#include "worker/readahead/state.h"
 
 /* An uncached range counts as being read for READING_MS after a read.  Fetches
  * that need its memory wait for at most GRACE_MS. */

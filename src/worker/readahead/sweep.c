@@ -5,13 +5,13 @@
  * the program wants only a few tensors.
  */
 
-#include "worker/fetch/sweep.h"
+#include "worker/readahead/sweep.h"
 
 #include <stdlib.h>
 
 #include "base/amount.h"
 #include "base/mem.h"
-#include "worker/fetch/fetcher.h"
+#include "worker/readahead/state.h"
 
 #define READER_PARTS 4 /* parts fetched at once at the reader's position */
 
@@ -36,7 +36,6 @@ struct sweep {
 	uint64_t at;
 	uint64_t left; /* bytes still to examine */
 	unsigned busy; /* lanes */
-	bool is_guess; /* It covers an expected range, and does not wrap. */
 	uint64_t read_ms,
 		unread; /* the last read, and the bytes requested since */
 };
@@ -71,14 +70,16 @@ static struct fetch *sweep_next(struct sweep *s)
 		if (!n) {
 			fetch = fetch_find(f, s->at);
 			if (!fetch)
-				fetch = started = fetch_start(f, s->at, end, 0);
+				fetch = started = fetch_start(
+					f, s->at, end,
+					&(struct fetch_options){ 0 });
 			n = fetch->end - s->at;
 		}
 		s->at = (s->at + n) % f->length;
 		s->left -= n < s->left ? n : s->left;
 		/* Whatever is missing after a full pass was evicted, and would
 		 * be again. */
-		f->sweep.refused |= !s->left && !s->is_guess;
+		f->sweep.refused |= !s->left && !f->sweep.is_guess;
 	}
 	return started;
 }
@@ -100,10 +101,11 @@ static bool sweep_may_widen(const struct sweep *s, unsigned lanes)
 
 	if (s->unread >= UNREAD_MAX ||
 	    s->busy * FETCH_UNIT >= budget - least(READERS_BYTES, budget / 2) ||
-	    !readahead_may_start(f) || (s->is_guess && !has_spare_space(f)))
+	    !readahead_may_start(f) ||
+	    (f->sweep.is_guess && !has_spare_space(f)))
 		return false;
-	return s->busy < (s->is_guess ? 1 : lanes) ||
-	       (!f->fetcher->streams.refusing &&
+	return s->busy < (f->sweep.is_guess ? 1 : lanes) ||
+	       (!f->fetcher->ahead.refusing &&
 		storage_window_has_room(fetches_window(f)));
 }
 
@@ -134,6 +136,7 @@ static void sweep_step(struct sweep *s, unsigned lanes)
 	if (s->busy)
 		return;
 	f->sweep.running = NULL;
+	f->sweep.is_guess = false;
 	file_put(f);
 	free(s);
 }
@@ -197,7 +200,7 @@ static void sweep_start(struct file *f, uint64_t offset)
 {
 	struct sweep *s = f->sweep.running ? f->sweep.running : sweep_new(f);
 
-	s->is_guess = false;
+	f->sweep.is_guess = false;
 	s->at = offset / STORE_PAGE * STORE_PAGE;
 	s->left = f->length;
 	sweep_step(s, LANES_FIRST);
@@ -216,23 +219,18 @@ bool sweep_follow(struct file *f, uint64_t offset, bool backward)
 {
 	if (!env_is_home(f->fetcher->env, readahead_block(f, offset), 0))
 		return false;
-	if (f->sweep.running && !f->sweep.running->is_guess)
+	if (f->sweep.running && !f->sweep.is_guess)
 		fetch_near_reader(f, offset, backward);
 	else if (!f->sweep.refused && may_fit(f))
 		sweep_start(f, offset);
-	return f->sweep.running && !f->sweep.running->is_guess;
-}
-
-bool sweep_is_guess(const struct file *f)
-{
-	return f->sweep.running && f->sweep.running->is_guess;
+	return f->sweep.running && !f->sweep.is_guess;
 }
 
 void sweep_expect(struct file *f, uint64_t offset, uint64_t len)
 {
 	struct sweep *s = f->sweep.running;
 
-	if (offset >= f->length || (s && !s->is_guess))
+	if (offset >= f->length || (s && !f->sweep.is_guess))
 		return;
 	if (sweep_note_read(f))
 		access_pattern_note_pause(readahead_pattern(f));
@@ -240,7 +238,7 @@ void sweep_expect(struct file *f, uint64_t offset, uint64_t len)
 		s = sweep_new(f);
 	if (!s->left)
 		s->at = offset / STORE_PAGE * STORE_PAGE;
-	s->is_guess = true;
+	f->sweep.is_guess = true;
 	/* Hosts that load the same model are at different offsets. */
 	s->left = most(s->left,
 		       excess(offset + least(len, f->length - offset), s->at));

@@ -28,8 +28,6 @@ struct prefetch_queue {
 	struct list lanes;
 	struct list checking; /* guesses that have no lane yet */
 	struct list begun;    /* started calls, until their reply */
-	uint64_t bytes;       /* requested by the started calls */
-	uint64_t max_bytes;   /* limit on `bytes`; further calls wait */
 	unsigned fetching;    /* started calls with fetches in flight */
 	bool starting;        /* A caller up the stack is starting calls. */
 };
