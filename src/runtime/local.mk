@@ -45,6 +45,7 @@ libruntime_a_SOURCES += %D%/system/cores.c %D%/system/cores.h
 libruntime_a_SOURCES += %D%/system/held_dirs.c %D%/system/held_dirs.h
 libruntime_a_SOURCES += %D%/system/id_map.c %D%/system/id_map.h
 libruntime_a_SOURCES += %D%/system/io.c %D%/system/io.h
+libruntime_a_SOURCES += %D%/system/iso_time.c %D%/system/iso_time.h
 libruntime_a_SOURCES += %D%/system/kernel.c %D%/system/kernel.h
 libruntime_a_SOURCES += %D%/system/mountinfo.c %D%/system/mountinfo.h
 libruntime_a_SOURCES += %D%/system/mountpoint.c %D%/system/mountpoint.h

@@ -6,6 +6,7 @@
  */
 #include "api/s3/conditions.h"
 
+#include <curl/curl.h>
 #include <string.h>
 #include <strings.h>
 #include <time.h>
@@ -56,25 +57,18 @@ void s3_http_date(char date[S3_HTTP_DATE_SIZE], uint64_t time_ns)
 	put_digits(date + 23, 2, tm.tm_sec);
 }
 
+/* curl_getdate() also finds a date in an ETag such as "20130524", and in a list
+ * of dates.  An HTTP date starts with a weekday, has a time, and stands alone.
+ */
 bool s3_http_date_read(const char *date, int64_t *seconds)
 {
-	static const char *const forms[] = {
-		"%a, %d %b %Y %H:%M:%S GMT",   "%a, %d %b %Y %H:%M:%S UTC",
-		"%a, %d %b %Y %H:%M:%S +0000", "%a, %d-%b-%y %H:%M:%S GMT",
-		"%a %b %d %H:%M:%S %Y",        NULL,
-	};
-	const char *const *form, *end;
+	struct tm tm = { 0 };
+	const char *rest = strptime(date, "%a", &tm);
 
-	for (form = forms; *form; form++) {
-		struct tm tm = { 0 };
-
-		end = strptime(date, *form, &tm);
-		if (end && !*end) {
-			*seconds = timegm(&tm);
-			return true;
-		}
-	}
-	return false;
+	if (!rest || !strchr(rest, ':') || strpbrk(rest + 1, ",;"))
+		return false;
+	*seconds = curl_getdate(date, NULL);
+	return *seconds != -1;
 }
 
 /* ---- conditions ---- */

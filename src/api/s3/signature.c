@@ -14,10 +14,10 @@
 
 #include "api/s3/conditions.h"
 #include "codec/text.h"
+#include "runtime/system/iso_time.h"
 
 #define ALGORITHM      "AWS4-HMAC-SHA256"
 #define CONTENT_SHA256 "x-amz-content-sha256"
-#define DIGITS         "0123456789"
 
 enum {
 	DAY_LEN = 8,
@@ -147,21 +147,10 @@ static bool read_credential(struct s3_request_signature *c, struct span s,
 	       span_is(s, "s3/aws4_request");
 }
 
-static int number_at(const char *s, size_t len)
-{
-	int n = 0;
-
-	while (len--)
-		n = 10 * n + (*s++ - '0');
-	return n;
-}
-
 /* Reads the date from x-amz-date or, failing that, from the Date header. */
 static bool read_date(struct s3_request_signature *c, const struct http_head *h,
 		      const char *date, int64_t *seconds)
 {
-	struct tm tm = { 0 };
-
 	if (!date && !c->presigned) {
 		date = value_of(h->fields, "Date");
 		if (date && s3_http_date_read(date, seconds)) {
@@ -169,17 +158,9 @@ static bool read_date(struct s3_request_signature *c, const struct http_head *h,
 			return true;
 		}
 	}
-	if (!date || strspn(date, DIGITS) != DAY_LEN || date[8] != 'T' ||
-	    strspn(date + 9, DIGITS) != 6 || strcmp(date + 15, "Z") != 0)
+	if (!date || !iso_time_parse_basic(date, seconds))
 		return false;
 	memcpy(c->date, date, sizeof(c->date));
-	tm.tm_year = number_at(date, 4) - 1900;
-	tm.tm_mon = number_at(date + 4, 2) - 1;
-	tm.tm_mday = number_at(date + 6, 2);
-	tm.tm_hour = number_at(date + 9, 2);
-	tm.tm_min = number_at(date + 11, 2);
-	tm.tm_sec = number_at(date + 13, 2);
-	*seconds = timegm(&tm);
 	return true;
 }
 

@@ -96,19 +96,3 @@ bool validity_first_due(struct validity *out)
 	mutex_unlock(&mutex);
 	return out->end != 0;
 }
-
-int64_t validity_parse_time(const char *text)
-{
-	struct tm tm = { 0 }, zone = { 0 };
-	const char *at = text ? strptime(text, "%Y-%m-%d", &tm) : NULL;
-
-	if (at && (*at == 'T' || *at == ' '))
-		at = strptime(at + 1, "%H:%M", &tm);
-	if (at && *at == ':')
-		at = strptime(at + 1, "%S", &tm);
-	if (at && *at == '.')
-		at += strspn(at, ".0123456789");
-	if (at && (*at == '+' || *at == '-'))
-		at = strptime(at, "%z", &zone);
-	return at ? timegm(&tm) - zone.tm_gmtoff : 0;
-}

@@ -36,7 +36,3 @@ void validity_set(const void *owner, int64_t end, enum validity_notice notice,
 void validity_clear(const void *owner);
 /* Gets the credential that ends first among those that are due. */
 bool validity_first_due(struct validity *out);
-
-/* Parses an ISO 8601 date with an optional time and zone.  Returns 0 if `text`
- * is NULL or invalid. */
-int64_t validity_parse_time(const char *text);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/iso_time.h"
 #include "ufs/azure/azure_account.h"
 
 bool azure_cli_is_installed(void)
@@ -33,12 +34,8 @@ static time_t azure_cli_expiry(const json_t *all)
 		json_integer_value(json_object_get(all, "expires_on"));
 	const char *local =
 		json_string_value(json_object_get(all, "expiresOn"));
-	struct tm tm = { .tm_isdst = -1 };
 
-	if (end > 0)
-		return (time_t)end;
-	return local && strptime(local, "%Y-%m-%d %H:%M:%S", &tm) ? mktime(&tm)
-								  : 0;
+	return (time_t)(end > 0 ? end : iso_time_parse_local(local));
 }
 
 int azure_cli_parse(const char *output, struct text *token, time_t *expires,

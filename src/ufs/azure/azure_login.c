@@ -14,6 +14,7 @@
 
 #define LOG_MODULE "azure"
 #include "runtime/report/log.h"
+#include "runtime/system/iso_time.h"
 
 enum { SLOW_PROBE_MS = 1000, REMEMBER_PROBE_MS = 60000 };
 
@@ -61,7 +62,7 @@ static void login_register_sas(struct azure_login *l)
 		if ((at = strchr(at, '&')))
 			at++;
 	end[text_decode(end, strlen(end), false)] = '\0';
-	l->sas_end_s = validity_parse_time(end);
+	l->sas_end_s = iso_time_parse(end);
 	validity_set(l->azure, l->sas_end_s, NOTICE_TOKEN, "the SAS of %s",
 		     l->azure->config.uri);
 }

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "runtime/system/iso_time.h"
 #include "ufs/gcs/gcs_xml.h"
 #include "ufs/http/http_call.h"
 
@@ -49,7 +50,6 @@ static bool read_object(const json_t *item, struct keys_object *o)
 	const char *generation = gcs_json_text(item, "generation");
 	const char *updated = gcs_json_text(item, "updated");
 	const char *name = gcs_json_text(item, "name");
-	struct tm tm = { 0 };
 
 	if (!name || size < 0 || gcs_number(generation) < 0)
 		return false;
@@ -61,8 +61,7 @@ static bool read_object(const json_t *item, struct keys_object *o)
 		.size = (uint64_t)size,
 		.sized = true
 	};
-	if (updated && strptime(updated, "%Y-%m-%dT%H:%M:%S", &tm))
-		o->mtime_s = timegm(&tm);
+	o->mtime_s = iso_time_parse(updated);
 	return true;
 }
 

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "codec/url.h"
-#include "runtime/secrets/validity.h"
+#include "runtime/system/iso_time.h"
 
 #define REPO_CHARS \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
@@ -142,7 +142,7 @@ bool hub_revision_parse(struct hub_revision *r, const char *json)
 
 	if (ok)
 		memcpy(r->commit, string_of(info, "sha"), sizeof(r->commit));
-	r->mtime_s = validity_parse_time(string_of(info, "lastModified"));
+	r->mtime_s = iso_time_parse(string_of(info, "lastModified"));
 	if (r->mtime_s < 0 || r->mtime_s > UINT32_MAX)
 		r->mtime_s = 0;
 	r->gated = json_is_true(gated) || json_is_string(gated);

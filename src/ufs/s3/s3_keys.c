@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/iso_time.h"
 #include "ufs/s3/s3_xml.h"
 
 void s3_keys_wipe(char **s)
@@ -152,7 +153,7 @@ static int take(struct s3_keys *k, const char *answer, const char *token,
 		.access_key = text(answer, "AccessKeyId"),
 		.secret_key = text(answer, "SecretAccessKey"),
 		.session_token = text(answer, token),
-		.expires = expires ? s3_xml_time(expires) : 0,
+		.expires = iso_time_parse(expires),
 	};
 	free(expires);
 	if (k->session_token && !k->session_token[0])

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "base/mem.h"
-#include "runtime/secrets/validity.h"
+#include "runtime/system/iso_time.h"
 
 static char *process_copy_field(const json_t *object, const char *name)
 {
@@ -30,7 +30,7 @@ int s3_process_parse(struct s3_keys *out, const char *output, struct err *err)
 		.access_key = process_copy_field(all, "AccessKeyId"),
 		.secret_key = process_copy_field(all, "SecretAccessKey"),
 		.session_token = process_copy_field(all, "SessionToken"),
-		.expires = validity_parse_time(json_string_value(expiration)),
+		.expires = iso_time_parse(json_string_value(expiration)),
 	};
 	if (json_integer_value(json_object_get(all, "Version")) != 1)
 		fault = "it must print one JSON object whose Version is 1";

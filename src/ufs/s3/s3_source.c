@@ -11,12 +11,12 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "runtime/secrets/validity.h"
 #include "ufs/http/login_command.h"
 #include "ufs/s3/s3_endpoint.h"
 
 #define LOG_MODULE "s3"
 #include "runtime/report/log.h"
+#include "runtime/system/iso_time.h"
 
 #define INSTANCE      "http://169.254.169.254"
 #define INSTANCE_IPV6 "http://[fd00:ec2::254]"
@@ -78,7 +78,7 @@ static void set_keys(struct s3_keys *k, const char *id, const char *secret,
 static void set_expiry(struct s3_keys *k, const char *text)
 {
 	if (k->session_token)
-		k->expires = validity_parse_time(text);
+		k->expires = iso_time_parse(text);
 }
 
 static void set_web_identity(struct s3_source *s, struct s3_issuer_config *to,

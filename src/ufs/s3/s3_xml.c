@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "codec/text.h"
+#include "runtime/system/iso_time.h"
 #include "ufs/s3/xml_repair.h"
 
 /* A key has at most 1,024 bytes, thrice that encoded, in &amp;s five times. */
@@ -135,7 +136,7 @@ static void end_content(struct s3_xml *x, const char *name, const char *text)
 	else if (same_text(name, "Size"))
 		o->sized = take_size(&o->size, text);
 	else if (same_text(name, "LastModified"))
-		o->mtime_s = s3_xml_time(text);
+		o->mtime_s = iso_time_parse(text);
 	else if (same_text(name, "VersionId") && !o->version_id)
 		o->version_id = mem_str(text);
 	if (same_text(name, "IsLatest")) {
@@ -446,16 +447,4 @@ const struct s3_error *s3_xml_error(const struct s3_xml *x)
 enum s3_versioning s3_xml_versioning(const struct s3_xml *x)
 {
 	return x->versioning;
-}
-
-int64_t s3_xml_time(const char *s)
-{
-	struct tm tm = { 0 };
-
-	if (sscanf(s, "%4d-%2d-%2dT%2d:%2d:%2d", &tm.tm_year, &tm.tm_mon,
-		   &tm.tm_mday, &tm.tm_hour, &tm.tm_min, &tm.tm_sec) != 6)
-		return 0;
-	tm.tm_year -= 1900;
-	tm.tm_mon--;
-	return timegm(&tm);
 }

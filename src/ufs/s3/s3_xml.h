@@ -60,6 +60,3 @@ enum s3_root s3_xml_finish(struct s3_xml *x);
 const struct keys_listing *s3_xml_listing(const struct s3_xml *x);
 const struct s3_error *s3_xml_error(const struct s3_xml *x);
 enum s3_versioning s3_xml_versioning(const struct s3_xml *x);
-
-/* "2009-10-12T17:50:30.000Z" in seconds since the epoch; 0 if it is none. */
-int64_t s3_xml_time(const char *s);

@@ -39,6 +39,8 @@ check_PROGRAMS += %D%/test_record_cache
 	-Wl,--wrap=statfs -Wl,--wrap=sync_file_range
 check_PROGRAMS += %D%/test_secret
 %C%_test_secret_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_iso_time
+%C%_test_iso_time_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_textfile
 %C%_test_textfile_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_timers

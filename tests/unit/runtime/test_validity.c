@@ -9,16 +9,6 @@
 
 static const int64_t day = 86400;
 
-static void times_are_parsed_with_their_zones(void **state ATTR_UNUSED)
-{
-	assert_int_equal(validity_parse_time("1970-01-02"), day);
-	assert_int_equal(validity_parse_time("1970-01-02T00:01Z"), day + 60);
-	assert_int_equal(validity_parse_time("1970-01-02T02:00:05.25+02:00"),
-			 day + 5);
-	assert_int_equal(validity_parse_time("1970-01-02T"), 0);
-	assert_int_equal(validity_parse_time(NULL), 0);
-}
-
 static void each_kind_has_its_notice(void **state ATTR_UNUSED)
 {
 	const int64_t now = time(NULL);
@@ -49,6 +39,5 @@ static void routine_renewals_do_not_warn(void **state ATTR_UNUSED)
 	validity_clear(&owner);
 }
 
-TEST_MAIN(cmocka_unit_test(times_are_parsed_with_their_zones),
-	  cmocka_unit_test(each_kind_has_its_notice),
+TEST_MAIN(cmocka_unit_test(each_kind_has_its_notice),
 	  cmocka_unit_test(routine_renewals_do_not_warn))

@@ -108,6 +108,12 @@ static void dates_are_read_in_the_three_forms_of_http(void **state ATTR_UNUSED)
 		assert_true(s3_http_date_read(forms[i], &seconds));
 		assert_int_equal(seconds, THEN_NS / 1000000000);
 	}
+	assert_false(s3_http_date_read("\"20130524\"", &seconds));
+	assert_false(s3_http_date_read("Fri, 24 May 2013", &seconds));
+	assert_false(s3_http_date_read(THEN ", " THEN, &seconds));
+	assert_false(s3_http_date_read(THEN "; length=5", &seconds));
+	assert_false(
+		s3_http_date_read("Fri, 24 Mai 2013 00:00:00 GMT", &seconds));
 }
 
 TEST_MAIN(TEST(etags_take_precedence_over_dates),

@@ -200,13 +200,6 @@ static void characters_that_xml_forbids_are_taken(void **state ATTR_UNUSED)
 	assert_string_equal(l->objects[0].key, "\x1f");
 }
 
-static void times_without_their_fraction(void **state ATTR_UNUSED)
-{
-	assert_int_equal(s3_xml_time("1970-01-01T00:00:00.000Z"), 0);
-	assert_int_equal(s3_xml_time("2026-11-23T05:00:00.123Z"), 1795410000);
-	assert_int_equal(s3_xml_time("yesterday"), 0);
-}
-
 TEST_MAIN(TEST_WITH(a_page_is_read_in_any_pieces),
 	  TEST_WITH(a_page_that_is_not_whole_is_none),
 	  TEST_WITH(names_are_decoded_only_if_they_were_encoded),
@@ -214,5 +207,4 @@ TEST_MAIN(TEST_WITH(a_page_is_read_in_any_pieces),
 	  TEST_WITH(what_could_mislead_is_refused),
 	  TEST_WITH(a_text_without_end_is_refused), TEST_WITH(depth_has_an_end),
 	  TEST_WITH(keys_with_a_nul_are_set_aside),
-	  TEST_WITH(characters_that_xml_forbids_are_taken),
-	  TEST_WITH(times_without_their_fraction))
+	  TEST_WITH(characters_that_xml_forbids_are_taken))
