@@ -49,6 +49,12 @@ ACACHED_NEED([MHD], [libmicrohttpd >= 0.9.74], [libmicrohttpd-dev])
 ACACHED_NEED([LZ4], [liblz4 >= 1.8], [liblz4-dev])
 ACACHED_NEED([ISAL], [libisal >= 2.22], [libisal-dev])
 ACACHED_NEED([XXHASH], [libxxhash >= 0.8], [libxxhash-dev])
+
+# iconv() is in the C library, unless GNU libiconv's header comes first, as in
+# a conda environment.
+AC_LINK_IFELSE([AC_LANG_PROGRAM([[#include <iconv.h>]], [[iconv_open("", "");]])],
+  [], [LIBS="$LIBS -liconv"])
+
 AC_ARG_WITH([cmocka],
   [AS_HELP_STRING([--without-cmocka], [do not build the unit tests, even if cmocka is installed])])
 AS_IF([test "$with_cmocka" != no],

@@ -1,14 +1,15 @@
 /*
- * Reads a text file that a user wrote, in UTF-8 or UTF-16.
+ * Reads a text file that a user wrote.
  *
  * The whole file is read into memory, or one chunk of whole lines at a time.
- * UTF-16 is recognized by a byte-order mark or by its NUL bytes, and converted
- * to UTF-8.  Lines are then split in place.
+ * Bytes pass unchanged, except that iconv(3) converts a file that starts with
+ * the byte order mark of UTF-16.  Lines are then split in place.
  */
 #include "runtime/config/textfile.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <iconv.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -19,11 +20,21 @@
 #include "runtime/secrets/secret.h"
 #include "runtime/system/permission.h"
 
-enum { FIRST_SIZE = 4096, CHUNK_SIZE = 1 << 20 };
-
-enum encoding { UTF8, UTF16_LITTLE, UTF16_BIG };
+enum { READ_SIZE = 16 << 10, LINE_SIZE_MAX = 1 << 20 };
 
 #define BOM "\xef\xbb\xbf"
+
+/* A file that is being read. */
+struct input {
+	int fd;
+	size_t total; /* bytes read so far */
+	bool at_end;
+	bool is_utf16;
+	iconv_t to_utf8; /* if `is_utf16` */
+	/* Between reads, this holds at most an incomplete character. */
+	char raw[READ_SIZE];
+	size_t len;
+};
 
 static void replace_text(struct textfile *f, char *text, size_t size)
 {
@@ -34,116 +45,95 @@ static void replace_text(struct textfile *f, char *text, size_t size)
 	f->size = size;
 }
 
-static void grow(struct textfile *f)
+/* Makes space for `more` bytes and a NUL. */
+static void reserve(struct textfile *f, size_t more)
 {
-	size_t size = f->size ? 2 * f->size : FIRST_SIZE;
-	char *text = mem_array(size, 1);
+	const size_t size = 2 * f->len + more + 1;
+	char *text;
 
+	if (f->len + more < f->size)
+		return;
+	text = mem_array(size, 1);
 	if (f->len)
 		memcpy(text, f->text, f->len);
 	replace_text(f, text, size);
 }
 
-/* Reads `fd` to its end and appends a NUL. */
-static int read_all(struct textfile *f, int fd, size_t max, struct err *err)
+/* The number of the line that contains `at`.  f->line counts earlier lines. */
+static unsigned line_of(const struct textfile *f, const char *at)
 {
-	ssize_t n;
+	unsigned line = f->line + 1;
 
-	do {
-		if (f->len + 1 >= f->size)
-			grow(f);
-		n = read(fd, f->text + f->len, f->size - f->len - 1);
-		if (n < 0 && errno != EINTR)
-			return err_set(err, -errno, "%m");
-		f->len += n > 0 ? (size_t)n : 0;
-		if (f->len > max)
-			return err_set(err, -EFBIG,
-				       "file is larger than %zu KiB",
-				       max >> 10);
-	} while (n);
-	f->text[f->len] = '\0';
+	for (const char *c = f->text; c < at; c++)
+		line += *c == '\n';
+	return line;
+}
+
+static int input_check_mark(struct input *in, struct err *err)
+{
+	if (memcmp(in->raw, "\xff\xfe", 2) != 0 &&
+	    memcmp(in->raw, "\xfe\xff", 2) != 0)
+		return 0;
+	in->to_utf8 = iconv_open("UTF-8", "UTF-16");
+	in->is_utf16 = (intptr_t)in->to_utf8 != -1;
+	if (in->is_utf16)
+		return 0;
+	return err_set(
+		err, -EINVAL,
+		"the file is in UTF-16, but the C library cannot load "
+		"its converter (gconv/UTF-16.so); save the file as UTF-8");
+}
+
+/* Moves the complete characters to `f`, which has space for them. */
+static int input_convert(struct input *in, struct textfile *f, struct err *err)
+{
+	char *from = in->raw, *to = f->text + f->len;
+	size_t space = f->size - f->len - 1;
+
+	/* EINVAL means that the input ends within a character. */
+	if (iconv(in->to_utf8, &from, &in->len, &to, &space) == (size_t)-1 &&
+	    (errno != EINVAL || in->at_end))
+		return err_set(err, -EINVAL,
+			       "line %u is not valid UTF-16, although the file "
+			       "starts with its byte order mark; save the file "
+			       "as UTF-8",
+			       line_of(f, to));
+	memmove(in->raw, from, in->len);
+	f->len = (size_t)(to - f->text);
 	return 0;
 }
 
-/* Appends the UTF-8 encoding of `c`. */
-static char *put_char(char *to, uint32_t c)
+/* Appends to `f`.  Reads only once, so that the lines of a pipe are not held
+ * back. */
+static int input_read(struct input *in, struct textfile *f, struct err *err)
 {
-	if (c < 0x80) {
-		*to++ = (char)c;
-		return to;
-	}
-	if (c < 0x800) {
-		*to++ = (char)(0xc0 | c >> 6);
-	} else {
-		if (c < 0x10000) {
-			*to++ = (char)(0xe0 | c >> 12);
-		} else {
-			*to++ = (char)(0xf0 | c >> 18);
-			*to++ = (char)(0x80 | (c >> 12 & 0x3f));
-		}
-		*to++ = (char)(0x80 | (c >> 6 & 0x3f));
-	}
-	*to++ = (char)(0x80 | (c & 0x3f));
-	return to;
-}
+	const bool is_start = in->total < 2;
+	const ssize_t n = read(in->fd, in->raw + in->len, READ_SIZE - in->len);
+	int rv;
 
-/* Converts UTF-16 to UTF-8.  An unpaired surrogate or a trailing odd byte
- * becomes U+FFFD. */
-static void decode_utf16(struct textfile *f, bool big)
-{
-	const uint8_t *from = (const uint8_t *)f->text;
-	const size_t n = f->len / 2, size = 3 * (n + 1) + 1;
-	char *text = mem_array(size, 1), *to = text;
-	uint32_t c, low;
-	size_t i;
-
-	for (i = 0; i < n; i++) {
-		c = (uint32_t)from[2 * i + !big] << 8 | from[2 * i + big];
-		if (c >= 0xd800 && c < 0xe000) {
-			low = i + 1 < n
-				      ? (uint32_t)from[2 * i + 2 + !big] << 8 |
-						from[2 * i + 2 + big]
-				      : 0;
-			if (c < 0xdc00 && low >= 0xdc00 && low < 0xe000) {
-				c = 0x10000 + ((c - 0xd800) << 10) +
-				    (low - 0xdc00);
-				i++;
-			} else {
-				c = 0xfffd;
-			}
-		}
-		to = put_char(to, c);
-	}
-	if (f->len % 2)
-		to = put_char(to, 0xfffd);
-	f->len = (size_t)(to - text);
-	replace_text(f, text, size);
-}
-
-/* Without a byte-order mark, assumes that the first character is below U+0100,
- * so that one of its two bytes is 0 in UTF-16. */
-static enum encoding find_encoding(const char *t, size_t len)
-{
-	if (len < 2)
-		return UTF8;
-	if (memcmp(t, "\xff\xfe", 2) == 0 || (t[0] && !t[1]))
-		return UTF16_LITTLE;
-	if (memcmp(t, "\xfe\xff", 2) == 0 || (!t[0] && t[1]))
-		return UTF16_BIG;
-	return UTF8;
-}
-
-static int check_text(const struct textfile *f, struct err *err)
-{
-	const char *nul = memchr(f->text, '\0', f->len), *at;
-	unsigned line = f->line + 1;
-
-	if (!nul)
+	if (n < 0)
+		return errno == EINTR ? 0 : err_set(err, -errno, "%m");
+	in->len += (size_t)n;
+	in->total += (size_t)n;
+	in->at_end = n == 0;
+	if (in->total < 2 && !in->at_end)
 		return 0;
-	for (at = f->text; at < nul; at++)
-		line += *at == '\n';
-	return err_set(err, -EINVAL,
-		       "not a text file: line %u contains a NUL byte", line);
+	if (is_start && (rv = input_check_mark(in, err)))
+		return rv;
+	reserve(f, 2 * in->len);
+	if (in->is_utf16)
+		return input_convert(in, f, err);
+	memcpy(f->text + f->len, in->raw, in->len);
+	f->len += in->len;
+	in->len = 0;
+	return 0;
+}
+
+static void input_end(struct input *in)
+{
+	if (in->is_utf16)
+		iconv_close(in->to_utf8);
+	secret_wipe(in->raw, sizeof(in->raw));
 }
 
 /* Converts CR to LF in a file that has no LF, as classic Mac OS wrote them. */
@@ -158,16 +148,17 @@ static void fix_line_ends(struct textfile *f)
 }
 
 /* Turns the bytes that were read into lines.  f->line counts earlier lines. */
-static int prepare(struct textfile *f, enum encoding encoding, bool has_lf,
-		   struct err *err)
+static int prepare(struct textfile *f, bool has_lf, struct err *err)
 {
-	int rv;
+	const char *nul = memchr(f->text, '\0', f->len);
 
-	if (encoding != UTF8)
-		decode_utf16(f, encoding == UTF16_BIG);
-	rv = check_text(f, err);
-	if (rv)
-		return rv;
+	if (nul)
+		return err_set(err, -EINVAL,
+			       "not a text file: line %u contains a NUL byte, "
+			       "so the file is binary, or in UTF-16 without a "
+			       "byte order mark; save it as UTF-8 text",
+			       line_of(f, nul));
+	f->text[f->len] = '\0';
 	if (!has_lf)
 		fix_line_ends(f);
 	if (!f->line && strncmp(f->text, BOM, strlen(BOM)) == 0) {
@@ -180,12 +171,19 @@ static int prepare(struct textfile *f, enum encoding encoding, bool has_lf,
 
 int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
 {
-	int rv;
+	struct input in = { .fd = fd };
+	int rv = 0;
 
 	*f = (struct textfile){ 0 };
-	rv = read_all(f, fd, max, err);
+	while (!rv && !in.at_end) {
+		rv = input_read(&in, f, err);
+		if (!rv && in.total > max)
+			rv = err_set(err, -EFBIG, "file is larger than %zu KiB",
+				     max >> 10);
+	}
+	input_end(&in);
 	if (!rv)
-		rv = prepare(f, find_encoding(f->text, f->len), false, err);
+		rv = prepare(f, false, err);
 	if (rv)
 		textfile_close(f);
 	return rv;
@@ -227,91 +225,75 @@ int textfile_open(struct textfile *f, const char *path, size_t max,
 	return close_input(path, fd, textfile_read(f, fd, max, err), err);
 }
 
-/* The bytes that were read, and are not yet split into lines. */
-struct chunk {
-	char *raw;
-	size_t len;
-	enum encoding encoding;
-	bool is_last;
-	bool has_lf; /* The file has one, so a CR alone ends no line. */
-};
-
-/* Reads only once, so that the lines of a pipe are not held back. */
-static int chunk_fill(struct chunk *c, int fd, struct err *err)
-{
-	const ssize_t n = read(fd, c->raw + c->len, CHUNK_SIZE - c->len);
-
-	if (n < 0)
-		return errno == EINTR ? 0 : err_set(err, -errno, "%m");
-	c->len += (size_t)n;
-	c->is_last = n == 0;
-	return 0;
-}
-
 /* Returns the length up to and including the last `end`, or 0.  CRs at the very
  * end do not count, since an LF may follow. */
-static size_t chunk_through(const struct chunk *c, char end)
+static size_t length_through(const struct textfile *f, char end)
 {
-	const size_t unit = c->encoding == UTF8 ? 1 : 2;
-	const char wanted[2] = { c->encoding == UTF16_BIG ? '\0' : end,
-				 c->encoding == UTF16_BIG ? end : '\0' };
-	size_t len = c->len - c->len % unit;
+	size_t len = f->len;
 
-	while (end == '\r' && len &&
-	       memcmp(c->raw + len - unit, wanted, unit) == 0)
-		len -= unit;
-	while (len && memcmp(c->raw + len - unit, wanted, unit) != 0)
-		len -= unit;
+	while (end == '\r' && len && f->text[len - 1] == end)
+		len--;
+	while (len && f->text[len - 1] != end)
+		len--;
 	return len;
 }
 
-/* Moves the whole lines, if there are any, into `f`. */
-static int chunk_take(struct chunk *c, struct textfile *f, struct err *err)
-{
-	size_t n = chunk_through(c, '\n');
+/* A file that is read in chunks. */
+struct chunks {
+	struct input in;
+	struct textfile rest;  /* read, but not yet split into lines */
+	struct textfile lines; /* the current chunk */
+	bool has_lf; /* The file has one, so a CR alone ends no line. */
+};
 
+/* Reads more, and moves the whole lines, if there are any, into c->lines. */
+static int chunks_next(struct chunks *c, struct err *err)
+{
+	struct textfile *rest = &c->rest;
+	size_t n;
+	int rv;
+
+	rest->line = c->lines.line;
+	if ((rv = input_read(&c->in, rest, err)))
+		return rv;
+	n = length_through(rest, '\n');
 	c->has_lf |= n > 0;
-	if (c->is_last)
-		n = c->len;
+	if (c->in.at_end)
+		n = rest->len;
 	else if (!c->has_lf)
-		n = chunk_through(c, '\r');
-	if (!n && c->len == CHUNK_SIZE)
+		n = length_through(rest, '\r');
+	if (!n && rest->len >= LINE_SIZE_MAX)
 		return err_set(err, -EINVAL,
 			       "not a text file: line %u is longer than 1 MiB",
-			       f->line + 1);
-	replace_text(f, mem_array(n + 1, 1), n + 1);
-	memcpy(f->text, c->raw, n);
-	f->len = n;
-	c->len -= n;
-	memmove(c->raw, c->raw + n, c->len);
-	return prepare(f, c->encoding, c->has_lf, err);
+			       rest->line + 1);
+	if (!n)
+		return 0;
+	replace_text(&c->lines, mem_array(n + 1, 1), n + 1);
+	memcpy(c->lines.text, rest->text, n);
+	c->lines.len = n;
+	rest->len -= n;
+	memmove(rest->text, rest->text + n, rest->len);
+	return prepare(&c->lines, c->has_lf, err);
 }
 
 int textfile_each_line(const char *path, int (*fn)(void *arg, char *line),
 		       void *arg, struct err *err)
 {
-	const int fd = open_input(path, err);
-	struct textfile f = { 0 };
-	struct chunk c = { 0 };
+	struct chunks c = { .in.fd = open_input(path, err) };
 	char *line;
 	int rv = 0;
 
-	if (fd < 0)
-		return fd;
-	c.raw = mem_array(CHUNK_SIZE, 1);
-	while (!rv && c.len < 2 && !c.is_last)
-		rv = chunk_fill(&c, fd, err);
-	c.encoding = find_encoding(c.raw, c.len);
-	while (!rv && (c.len || !c.is_last)) {
-		rv = chunk_take(&c, &f, err);
-		while (!rv && (line = textfile_line(&f)))
+	if (c.in.fd < 0)
+		return c.in.fd;
+	while (!rv && !c.in.at_end) {
+		rv = chunks_next(&c, err);
+		while (!rv && (line = textfile_line(&c.lines)))
 			rv = fn(arg, line);
-		if (!rv && !c.is_last)
-			rv = chunk_fill(&c, fd, err);
 	}
-	textfile_close(&f);
-	free(c.raw);
-	return close_input(path, fd, rv, err);
+	input_end(&c.in);
+	textfile_close(&c.rest);
+	textfile_close(&c.lines);
+	return close_input(path, c.in.fd, rv, err);
 }
 
 void textfile_close(struct textfile *f)

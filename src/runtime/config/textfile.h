@@ -2,11 +2,11 @@
  * Reads text files that users write: the configuration, AWS profiles, option
  * files, lists of paths and keys.
  *
- * Accepts whatever editors on Linux and Windows produce: UTF-8 or UTF-16, with
- * or without a byte-order mark, any line ending, and a last line without one.
- * Other bytes pass through unchanged, since paths have no encoding.  A NUL is
- * an error that names its line.  The file is read whole, and the memory is
- * wiped on close because it may contain secrets.
+ * Bytes pass unchanged, since paths have no encoding.  A UTF-8 byte order mark
+ * is dropped, and text behind that of UTF-16 is converted to UTF-8.  Any line
+ * ending is accepted, and a last line without one.  A NUL or invalid UTF-16 is
+ * an error that names its line.  The text is wiped on close because it may
+ * contain secrets.
  */
 #pragma once
 

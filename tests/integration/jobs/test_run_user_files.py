@@ -18,10 +18,13 @@ def test_prefetch_counts_missing_paths_in_any_encoding(
     (job.source / "größe ").touch()
     lines = ["# order", "größe ", "", "data/größe ", "../x", "x" * 5000,
              f"{job.dir}/data/größe "]
-    forms = [(encoding, end) for end in ("\n", "\r\n", "\r")
-             for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-be")]
-    for i, (encoding, end) in enumerate(forms):
-        (job.dir / f"list{i}").write_bytes(end.join(lines).encode(encoding))
+    forms = [(mark + end.join(lines)).encode(encoding)
+             for end in ("\n", "\r\n", "\r")
+             for mark, encoding in (("", "utf-8"), ("\ufeff", "utf-8"),
+                                    ("\ufeff", "utf-16-le"),
+                                    ("\ufeff", "utf-16-be"))]
+    for i, form in enumerate(forms):
+        (job.dir / f"list{i}").write_bytes(form)
     out = job.run("""for f in list*; do
             ($0 fs prefetch --list $f data 2>$f.log; echo $?) &
         done; wait; cat list*.log >&2

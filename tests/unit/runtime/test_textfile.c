@@ -84,16 +84,35 @@ static void encodings_are_told_apart(void **state ATTR_UNUSED)
 	assert_int_equal(LOAD("\xfe\xff\0a\0\n\0b"), 0);
 	is_line("a");
 	is_line("b");
-	assert_int_equal(LOAD("a\0\n\0"), 0); /* without a mark */
-	is_line("a");
+	assert_int_equal(LOAD("\xff\xfe"), 0);
 	is_line(NULL);
-	assert_int_equal(LOAD("\xff\xfe\x3d\xd8"
-			      "a\0b"),
-			 0);
-	is_line("\xef\xbf\xbd"
-		"a\xef\xbf\xbd");
+	assert_int_equal(LOAD("\xff"), 0);
+	is_line("\xff");
 	assert_int_equal(LOAD("\xfc\n"), 0); /* bytes of a path */
 	is_line("\xfc");
+}
+
+static void bad_utf16_is_refused_with_its_line(void **state ATTR_UNUSED)
+{
+	assert_int_equal(LOAD("a\0\n\0"), -EINVAL);
+	assert_non_null(strstr(err.msg, "line 1 contains a NUL byte"));
+	assert_non_null(strstr(err.msg, "without a byte order mark; save it"));
+	assert_int_equal(LOAD("\xff\xfe\n\0\x3d\xd8x\0"), -EINVAL);
+	assert_non_null(strstr(err.msg, "/f: line 2 is not valid UTF-16"));
+	assert_int_equal(LOAD("\xff\xfe\n\0\n\0x"), -EINVAL);
+	assert_non_null(strstr(err.msg, "/f: line 3 is not valid UTF-16"));
+}
+
+static void a_character_may_span_two_reads(void **state ATTR_UNUSED)
+{
+	static char bytes[2 + 4 * 20000] = "\xfe\xff";
+
+	for (size_t i = 2; i < sizeof(bytes); i += 4)
+		memcpy(bytes + i, (char[]){ '\xd8', '\x3d', '\xde', 0 }, 4);
+	assert_int_equal(load(bytes, sizeof(bytes)), 0);
+	assert_int_equal(f.len, sizeof(bytes) - 2);
+	for (size_t i = 0; i < f.len; i += 4)
+		assert_memory_equal(f.text + i, "\xf0\x9f\x98\x80", 4);
 }
 
 static void a_nul_is_refused_with_its_line(void **state ATTR_UNUSED)
@@ -143,6 +162,8 @@ static int read_long_file(const char *line_end, unsigned zeros, char last)
 	char text[16];
 	int rv;
 
+	if (zeros)
+		fputs("\xff\xfe", out);
 	for (unsigned i = 0; i < LONG_LINES; i++) {
 		snprintf(text, sizeof(text), "/%08u%s", i,
 			 i + 1 < LONG_LINES ? line_end : "");
@@ -193,7 +214,11 @@ static void a_pipe_is_read_as_it_is_written(void **state ATTR_UNUSED)
 
 	assert_int_equal(pipe(fds), 0);
 	w.fd = fds[1];
-	assert_int_equal(write(w.fd, "a\0\r\0\n\0b\0\r", 9), 9);
+	assert_int_equal(write(w.fd,
+			       "\xff\xfe"
+			       "a\0\r\0\n\0b\0\r",
+			       11),
+			 11);
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", fds[0]);
 	assert_int_equal(textfile_each_line(path, expect_and_write, &w, &err),
 			 0);
@@ -204,5 +229,7 @@ static void a_pipe_is_read_as_it_is_written(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(a_pipe_is_read_as_it_is_written),
 	  TEST_WITH(a_long_file_is_read_in_chunks),
 	  TEST_WITH(lines_end_in_any_way), TEST_WITH(encodings_are_told_apart),
+	  TEST_WITH(bad_utf16_is_refused_with_its_line),
+	  TEST_WITH(a_character_may_span_two_reads),
 	  TEST_WITH(a_nul_is_refused_with_its_line),
 	  TEST_WITH(blanks_and_quotes_are_cut_off))
