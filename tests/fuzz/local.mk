@@ -34,13 +34,13 @@ check_PROGRAMS += %D%/replay_s3_chunks
 %C%_replay_s3_chunks_SOURCES = %D%/fuzz_s3_chunks.c %D%/seeds_s3_chunks.c \
 	$(FUZZ_REPLAY)
 %C%_replay_s3_chunks_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"s3_chunks"'
-%C%_replay_s3_chunks_LDADD = libapi.a libruntime.a $(CODEC_LIBS)
+%C%_replay_s3_chunks_LDADD = libapi.a libruntime.a $(CODEC_LIBS) $(CURL_LIBS)
 
 check_PROGRAMS += %D%/replay_s3_request
 %C%_replay_s3_request_SOURCES = %D%/fuzz_s3_request.c %D%/seeds_s3_request.c \
 	$(FUZZ_REPLAY)
 %C%_replay_s3_request_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"s3_request"'
-%C%_replay_s3_request_LDADD = libapi.a libruntime.a $(CODEC_LIBS)
+%C%_replay_s3_request_LDADD = libapi.a libruntime.a $(CODEC_LIBS) $(CURL_LIBS)
 
 # These have their seeds in fuzz_NAME.c.
 FUZZ_FILES = %D%/scratch.c %D%/scratch.h
@@ -150,11 +150,11 @@ FUZZER_LINK = $(AM_LDFLAGS) -fsanitize=fuzzer
 %C%_fuzz_journal_LDFLAGS = $(FUZZER_LINK)
 %C%_fuzz_connection_LDADD = libtest.a $(RPC_LIBS)
 %C%_fuzz_connection_LDFLAGS = $(FUZZER_LINK)
-%C%_fuzz_s3_chunks_LDADD = libapi.a libruntime.a $(CODEC_LIBS)
+%C%_fuzz_s3_chunks_LDADD = libapi.a libruntime.a $(CODEC_LIBS) $(CURL_LIBS)
 %C%_fuzz_s3_chunks_LDFLAGS = $(FUZZER_LINK)
 %C%_fuzz_s3_xml_LDADD = $(UFS_LIBS)
 %C%_fuzz_s3_xml_LDFLAGS = $(FUZZER_LINK)
-%C%_fuzz_s3_request_LDADD = libapi.a libruntime.a $(CODEC_LIBS)
+%C%_fuzz_s3_request_LDADD = libapi.a libruntime.a $(CODEC_LIBS) $(CURL_LIBS)
 %C%_fuzz_s3_request_LDFLAGS = $(FUZZER_LINK)
 
 noinst_PROGRAMS += %D%/fuzz_delegation
