@@ -1,4 +1,4 @@
-"""The commands of doc/guides/alluxio.md are executed in order, as they stand."""
+"""Executes the commands of doc/guides/alluxio.md in order, as they stand."""
 
 import os
 import shutil
