@@ -7,9 +7,11 @@ the state."""
 import re
 import shutil
 import subprocess
+import threading
 
 import pytest
 
+import acached
 import released_leftovers as kept
 from amazon_s3 import AmazonS3
 from user_hosts import UID, UserHosts
@@ -95,6 +97,28 @@ def assert_set_aside(node, before, contents):
 def test_a_released_save_is_stored(node, release, change, more):
     restore(node, release, kept.save, change)
     assert_applied(node, SAVED | more)
+
+
+@cases("release", ("0.4.0 0.5.0",), ci=[("0.5.0",)])
+def test_the_old_format_outlasts_a_kill_after_the_migration(node, release):
+    """Judged as a job of format 11, the whole save would be set aside."""
+    restore(node, release, kept.save, "<last/model")
+    asked, killed = threading.Event(), threading.Event()
+
+    def hold(_):
+        asked.set()
+        killed.wait()
+
+    node.s3.before = hold
+    task = node.start("true")
+    try:
+        acached.wait_for("the migrated master serves", asked.is_set, 60)
+        assert list(node.cache.glob("*/*/old-format"))
+    finally:
+        node.cluster.kill_tree()
+        killed.set()
+        task.communicate()
+    assert_applied(node, SAVED)
 
 
 @cases(

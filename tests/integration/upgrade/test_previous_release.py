@@ -86,6 +86,23 @@ def test_a_release_takes_over_a_mountpoint_of_this_one(cluster, installed, old):
     assert committed(cluster, "log") == b"kept"
 
 
+def test_a_cluster_that_was_never_finalized_is_migrated(cluster, installed,
+                                                        old):
+    """Release 0.9.0 runs it in the format of 0.5.0."""
+    released.install_state(cluster, "e00690f1")
+    cluster.start("-o", "writable")
+    assert cluster.admin_json("upgrade")["format"] == 8
+    assert "migrates it to format 11" in cluster.admin("upgrade").stdout
+    with open(cluster.at("log"), "wb", 0) as log:
+        for program in cluster.program, old:
+            log.write(b"before ")
+            hand_over(cluster, installed, program)
+            assert cluster.admin_json("upgrade")["format"] == FORMAT
+        log.write(b"after")
+    assert committed(cluster, "log") == b"before before after"
+    cluster.admin("fsck")
+
+
 def test_a_later_object_is_protected_once_finalized(
         cluster, installed, old, bucket):
     """After a rollback, the old master replays and persists the same change."""
