@@ -159,8 +159,6 @@ uint64_t certificate_valid_ms(const struct term *t);
  * so that a revocation can find that worker. */
 void enroll_note_worker(struct term *t, const struct principal *p,
 			uint32_t worker);
-/* Fails a call whose record about tokens or TLS the journal has refused. */
-void refuse_security_record(struct rpc_call *call, int code);
 
 /* On the leader: writes a warning for each unhealthy master, up to `max`, and
  * returns their number. */

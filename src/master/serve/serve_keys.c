@@ -307,7 +307,7 @@ static void key_op_end(struct key_op *op, int code)
 			 "it anyway",
 			 op->missing_key, p->term->o.host);
 	} else if (code) {
-		refuse_security_record(op->call, code);
+		rpc_fail_err(op->call, code, NULL);
 	} else {
 		plan_describe_keys(p);
 		rpc_reply(op->call, &p->reply);

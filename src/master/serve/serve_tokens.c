@@ -24,17 +24,6 @@ enum {
 	UNPERSISTED_WALK_MAX = 200000,
 };
 
-void refuse_security_record(struct rpc_call *call, int code)
-{
-	if (code == -EOPNOTSUPP)
-		rpc_fail(call, code,
-			 "a master is of an older release, or has not reported "
-			 "its release: upgrade and start all masters; `acached "
-			 "admin upgrade` lists them");
-	else
-		rpc_fail(call, code, "%s", err_text(code));
-}
-
 /* ---- the TLS policy ---- */
 
 /*
@@ -57,9 +46,9 @@ static void tls_on_stored(struct journal_req *journal,
 	struct tls_op *op = container_of(journal, struct tls_op, journal);
 
 	if (res->code)
-		refuse_security_record(op->call, res->code);
+		rpc_fail_err(op->call, res->code, NULL);
 	else if (op->term->state == TERM_ENDED)
-		refuse_security_record(op->call, ERR_NOT_LEADER);
+		rpc_fail_err(op->call, ERR_NOT_LEADER, NULL);
 	else
 		op->handler(op->term, op->call, op->request);
 	free(op);
@@ -141,19 +130,14 @@ static void create_list_masters(const struct master *m,
 
 static void create_refuse(struct rpc_call *call, int code)
 {
-	if (code == ERR_NOT_FINALIZED)
-		rpc_fail(call, code,
-			 "a token for gateways, or with both read-only and "
-			 "writable paths, needs the format of release 0.4.0: "
-			 "run `acached admin upgrade finalize` first");
-	else if (code == -EDQUOT)
+	if (code == -EDQUOT)
 		rpc_fail(call, code,
 			 "the cluster has reached the limit of %d tokens: "
 			 "create tokens with --ttl, and revoke unused ones; "
 			 "they stop counting after about 11 days",
 			 TOKENS_MAX);
 	else
-		refuse_security_record(call, code);
+		rpc_fail_err(call, code, NULL);
 }
 
 /* The token comes from the namespace, because a retry must get that of the
@@ -382,7 +366,7 @@ static void revoke_on_applied(struct journal_req *journal,
 	struct revoke_op *op = container_of(journal, struct revoke_op, journal);
 
 	if (res->code)
-		refuse_security_record(op->call, res->code);
+		rpc_fail_err(op->call, res->code, NULL);
 	else
 		revoke_finish(op);
 	free(op->workers);
