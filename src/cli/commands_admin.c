@@ -418,14 +418,14 @@ const struct cli_command cli_admin_commands[] = {
 	  "again. `acached restart` is short for this command.\n"
 	  "The command waits until the new processes serve, and prints the old "
 	  "and the new version. If the new binary fails to start, the old one "
-	  "goes on. Processes of release 0.2.0 are left running.\n"
+	  "goes on. So does a release before 0.9.0, which must be stopped and "
+	  "started instead.\n"
 	  "Give a state directory DIR to restart its processes, or a "
 	  "MOUNTPOINT to restart only the roles that were started with it. "
 	  "Without an argument, the state directory is chosen as for `acached "
 	  "stop`.",
-	  "0 on success, 1 on failure, 2 on a usage error, 3 if processes of "
-	  "an older release were left running.",
-	  restart_flags, 0, 1, cmd_restart },
+	  "0 on success, 1 on failure, 2 on a usage error.", restart_flags, 0,
+	  1, cmd_restart },
 	{ "admin", "scrub", "[start|status]",
 	  "check cached data for corruption",
 	  "A scrub reads all cached data from a worker's disks and verifies "

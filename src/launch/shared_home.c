@@ -176,7 +176,7 @@ int launch_choose_home(struct launch *l, struct err *err)
 		}
 		launch_set_paths(l);
 	}
-	/* Release 0.3.0 would not find it after a handover. */
+	/* Later children must find it even if the host's name changes. */
 	if (home_is_own(l))
 		setenv("ACACHED_STATE_DIR", l->state_dir, 1);
 	return rv;

@@ -63,7 +63,7 @@ bool signals_parent_has_died(void)
 			      getppid() != parent);
 }
 
-/* The children of an ordinary command may be of release 0.3.0. */
+/* Unlike SIGNAL_STOP, SIGTERM also ends a child that is still starting. */
 int signals_for_stop(void)
 {
 	return owned ? SIGNAL_STOP : SIGTERM;

@@ -1,9 +1,6 @@
 /*
  * Implements `acached restart`, which asks each command of a state directory to
  * hand its roles over to the installed binary (launch/handover/handover.h).
- *
- * It sends no signal, so a process of 0.2.0, which has no handover socket, is
- * not disturbed.
  */
 
 #include <errno.h>
@@ -22,7 +19,7 @@ struct restart_command {
 	pid_t pid;              /* only this process; 0: all */
 	const char *mountpoint; /* only its process; NULL: all */
 	json_t *json;           /* NULL: print text */
-	unsigned restarted, too_old;
+	unsigned restarted;
 };
 
 static const char *role_name(const struct node_role *r)
@@ -31,7 +28,7 @@ static const char *role_name(const struct node_role *r)
 }
 
 /* Connects to the command whose first role is `r`.  Returns -ENOENT for its
- * other roles, and for a release without handovers. */
+ * other roles, and if it could not create its handover socket. */
 static int restart_connect(const struct node_role *r)
 {
 	return r->runs ? message_connect(r->folder) : -ENOENT;
@@ -59,34 +56,27 @@ static json_t *restart_json_field(const struct message *m, const char *key)
 	return text_json(message_get(m, key), strlen(message_get(m, key)));
 }
 
-/* `done` is the reply, or NULL if the process was left running. */
 static void restart_print(struct restart_command *c, const char *roles,
 			  pid_t pid, const struct message *done)
 {
 	FILE *out = c->cli->out;
-	json_t *o;
 
 	if (c->json) {
-		o = json_pack("{s:o, s:i, s:b}", "roles",
-			      text_json(roles, strlen(roles)), "pid", (int)pid,
-			      "restarted", done != NULL);
-		if (done)
-			json_object_update_new(
-				o,
-				json_pack(
-					"{s:o, s:o, s:o, s:i, s:i}", "binary",
-					restart_json_field(done, "binary"),
-					"old_version",
-					restart_json_field(done, "old.release"),
-					"new_version",
-					restart_json_field(done, "release"),
-					"old_state_version",
-					(int)message_number(done,
-							    "old.version"),
-					"new_state_version",
-					(int)message_number(done, "version")));
-		json_array_append_new(c->json, o);
-	} else if (done) {
+		json_array_append_new(
+			c->json,
+			json_pack("{s:o, s:i, s:b, s:o, s:o, s:o, s:i, s:i}",
+				  "roles", text_json(roles, strlen(roles)),
+				  "pid", (int)pid, "restarted", true, "binary",
+				  restart_json_field(done, "binary"),
+				  "old_version",
+				  restart_json_field(done, "old.release"),
+				  "new_version",
+				  restart_json_field(done, "release"),
+				  "old_state_version",
+				  (int)message_number(done, "old.version"),
+				  "new_state_version",
+				  (int)message_number(done, "version")));
+	} else {
 		fputs("Restarted ", out);
 		text_name(out, roles, strlen(roles));
 		fprintf(out, ": %s -> %s\n", message_get(done, "old.release"),
@@ -145,13 +135,12 @@ static int restart_role(struct restart_command *c, const struct local_node *n,
 	} else if (fd != -ENOENT) {
 		status = cli_fail(c->cli, "%s: %s", r->folder, err_text(fd));
 	} else if (restart_is_first(n, r)) {
-		c->too_old++;
-		restart_print(c, roles, r->pid, NULL);
-		cli_warn(c->cli,
-			 "%s: left running, because process %d has no handover "
-			 "socket (0.2.0 and older have none); to upgrade it, "
-			 "stop it and start it again when no job needs it",
-			 roles, (int)r->pid);
+		status = cli_fail(
+			c->cli,
+			"%s: not restarted: process %d has no handover "
+			"socket; stop it and start it again when no job "
+			"needs it",
+			roles, (int)r->pid);
 	}
 	free(roles);
 	return status;
@@ -231,7 +220,7 @@ int cmd_restart(struct cli *cli, int argc, char **argv)
 	c.json = cli->json ? json_array() : NULL;
 	for (dir = all.dirs; status == CLI_DONE && *dir; dir++)
 		status = restart_node(&c, *dir);
-	if (status == CLI_DONE && !c.restarted && !c.too_old)
+	if (status == CLI_DONE && !c.restarted)
 		status = pid ? cli_fail(cli,
 					"process %s runs no role of acached",
 					pid)
@@ -244,5 +233,5 @@ int cmd_restart(struct cli *cli, int argc, char **argv)
 		json_decref(c.json);
 	nodes_free(&all);
 	free(c.binary);
-	return status == CLI_DONE && c.too_old ? CLI_PARTLY : status;
+	return status;
 }

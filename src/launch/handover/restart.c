@@ -69,12 +69,6 @@ static int restart_explain_exit(const char *path, int status, int output_fd,
 
 	line[n > 0 ? n : 0] = '\0';
 	line[strcspn(line, "\n")] = '\0';
-	if (strstr(line, "no such option: --inherit"))
-		return err_set(err, -EPROTO,
-			       "%s is older than 0.3.0 and cannot take over; "
-			       "stop the node and start it again to change to "
-			       "that release",
-			       path);
 	return err_set(err, -ECHILD, "%s did not start: it %s %d%s%s", path,
 		       WIFSIGNALED(status) ? "was killed by signal"
 					   : "exited with status",

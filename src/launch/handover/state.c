@@ -20,6 +20,7 @@
 #include "runtime/config/once.h"
 
 #define INHERIT_OPTION "--inherit="
+#define OLDEST_RELEASE "0.9.0" /* whose processes this one takes over */
 
 /* ---- releases ---- */
 
@@ -162,8 +163,17 @@ void state_save_roles(const struct launch *l, struct message *m)
 
 int state_check(const struct message *m, struct err *err)
 {
+	const char *release = message_get(m, "release");
+
 	if (!message_is(m, "state"))
 		return err_set(err, -EPROTO, "no handover state was received");
+	if (strverscmp(release, OLDEST_RELEASE) < 0)
+		return err_set(
+			err, -EPROTO,
+			"acached " PACKAGE_VERSION " cannot take over from "
+			"release %s; upgrade to " OLDEST_RELEASE " first, or "
+			"stop the node and start it again with this release",
+			release);
 	return handover_version_check(message_number(m, "version"), err);
 }
 

@@ -17,7 +17,7 @@ void state_save_process(const struct launch *l, const struct supervisor *s,
 			const struct release *current, enum handover_step step,
 			struct message *m);
 
-/* Checks the version.  Call it before reading any other field. */
+/* Checks the release and the version.  Call it before reading other fields. */
 int state_check(const struct message *m, struct err *err) MUST_CHECK;
 /* Takes the locks and the mountpoint.  Fails if l->c has other roles or mount
  * options. */

@@ -172,16 +172,14 @@ def test_the_writer_of_a_prefetch_list_gets_no_error(cluster, installed):
 
 
 def test_a_process_without_a_handover_socket_is_left_running(cluster):
-    """Like 0.2.0, it holds the lock of its role, and any signal would end
-    it."""
+    """It holds the lock of its role, and any signal would end it."""
     os.makedirs(os.path.join(cluster.state, "worker"))
     with open(os.path.join(cluster.state, "worker", "lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         old = subprocess.Popen(["cat"], stdin=subprocess.PIPE,
                                pass_fds=[lock.fileno()])
         print(old.pid, file=lock)
-    p = restart(cluster, check=False)
-    assert p.returncode == 3 and "worker: left running" in p.stderr
+    refused(cluster, "worker: not restarted: process %d has no" % old.pid)
     old.stdin.close()
     assert old.wait(10) == 0
     refused(cluster, "nothing is running")
