@@ -21,37 +21,20 @@
 
 /* ---- one mount ---- */
 
-/* Release 0.8.0 does not record the folder. */
-static char *own_mount_folder(const json_t *job, const char *dir)
-{
-	const char *recorded =
-		json_string_value(json_object_get(job, "folder"));
-	struct local_node node;
-	char *folder = NULL;
-
-	if (recorded)
-		return mem_str(recorded);
-	if (node_read(&node, dir, NULL) == 0)
-		for (size_t i = 0; !folder && i < node.n; i++)
-			if (node.roles[i].mountpoint)
-				folder = mem_str(node.roles[i].mountpoint);
-	node_close(&node);
-	return folder;
-}
-
 /* Only a mount has no command. */
 bool own_mount_read(struct own_mount *m, const char *dir)
 {
 	char *path = mem_printf("%s/" SLOT_DESCRIPTION, dir);
 	json_t *job = json_load_file(path, 0, NULL);
-	const char *storage;
+	const char *storage, *folder;
 
 	*m = (struct own_mount){ 0 };
 	if (job &&
-	    !json_unpack(job, "{s:n, s:[s]}", "command", "storages",
-			 &storage) &&
-	    run_has_task(dir) && (m->folder = own_mount_folder(job, dir))) {
+	    !json_unpack(job, "{s:n, s:[s], s:s}", "command", "storages",
+			 &storage, "folder", &folder) &&
+	    run_has_task(dir)) {
 		m->dir = mem_str(dir);
+		m->folder = mem_str(folder);
 		m->storage = mem_str(storage);
 		m->writable = json_array_size(json_object_get(job, "writable"));
 		m->persist_ms = (uint64_t)json_integer_value(

@@ -13,7 +13,7 @@ struct own_mount {
 	char *dir; /* its state directory */
 	char *folder, *storage;
 	bool writable;
-	uint64_t persist_ms; /* its --persist-timeout; 0 for release 0.8.0 */
+	uint64_t persist_ms; /* its --persist-timeout */
 };
 
 /* Returns false unless a mount runs in that state directory.  It may be

@@ -42,7 +42,7 @@ void run_hints_read(const char *dir, struct run_hints *hints)
 {
 	FILE *f = run_fopen(dir, NAME);
 	struct run_hints found;
-	int shares = 0; /* Releases before 0.8.0 do not write it. */
+	int shares = 0; /* A file from before release 0.8.0 lacks it. */
 
 	if (!f)
 		return;
@@ -197,19 +197,15 @@ bool run_is_terminated(int fd)
 	return !fcntl(fd, F_GETLK, &lock) && lock.l_type != F_UNLCK;
 }
 
-/* The tasks of releases before 0.6.0 hold only the job's lock. */
 static bool run_is_locked(const char *dir, off_t byte)
 {
 	struct flock lock = { .l_type = F_WRLCK, .l_start = byte, .l_len = 1 };
-	int fd = run_open(dir, "tasks", 0);
+	const int fd = run_open(dir, "tasks", 0);
 	bool is_held;
 
-	if (fd >= 0)
-		is_held = fcntl(fd, F_GETLK, &lock) || lock.l_type != F_UNLCK;
-	else if ((fd = run_open(dir, "log", 0)) >= 0)
-		is_held = flock(fd, LOCK_EX | LOCK_NB) < 0;
-	else
+	if (fd < 0)
 		return false;
+	is_held = fcntl(fd, F_GETLK, &lock) || lock.l_type != F_UNLCK;
 	close(fd);
 	return is_held;
 }

@@ -149,19 +149,8 @@ static const struct cli_flag flags[] = {
 	{ 0 },
 };
 
-/* All but the last were unambiguous abbreviations in an earlier release. */
+/* `acached fs mount` spells it like this. */
 static const struct option other_names[] = {
-	{ "ca", required_argument, NULL, OPT_CACHE_DIR },
-	{ "cac", required_argument, NULL, OPT_CACHE_DIR },
-	{ "cach", required_argument, NULL, OPT_CACHE_DIR },
-	{ "cache", required_argument, NULL, OPT_CACHE_DIR },
-	{ "cache-", required_argument, NULL, OPT_CACHE_DIR },
-	{ "l", required_argument, NULL, OPT_LINGER },
-	{ "m", required_argument, NULL, OPT_MEETING_DIR },
-	{ "me", required_argument, NULL, OPT_MEETING_DIR },
-	{ "mee", required_argument, NULL, OPT_MEETING_DIR },
-	{ "r", required_argument, NULL, OPT_RANK },
-	{ "re", no_argument, NULL, OPT_READ_ONLY },
 	{ "readonly", no_argument, NULL, OPT_READ_ONLY },
 };
 
@@ -364,9 +353,6 @@ static int options_take_meeting(struct launcher_options *o, int letter,
 		o->is_auto = true;
 	else if (letter == OPT_MEET_SECRET_FILE)
 		o->secret_file = value;
-	else if (*value == '.' || (strchr(value, '/') && !strstr(value, "://")))
-		o->meeting_dir =
-			value; /* an abbreviation until release 0.7.0 */
 	else
 		o->meet = value;
 	return 0;

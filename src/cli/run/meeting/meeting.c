@@ -431,7 +431,8 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 	const struct run_hints hints = {
 		.workers = m->o.launcher->nodes,
 		.interrupted_ms = m->plan.interrupted_ms,
-		/* Release 0.7.0 would overwrite and cut shared files. */
+		/* Such a slot stays open to a release that would overwrite
+		 * the shared files, and so damage those of other jobs. */
 		.shares_files = m->slots.kind != DISK_NETWORK &&
 				(!m->resumes ||
 				 m->slots.own.version >= SLOT_VERSION_0_8),

@@ -28,8 +28,7 @@ struct mount_search {
 
 /* What the slot of a mount records. */
 struct mount_record {
-	const char *slot, *uri;
-	const char *folder; /* NULL for release 0.8.0 */
+	const char *slot, *uri, *folder;
 	uint64_t identity;
 };
 
@@ -87,22 +86,6 @@ static uint64_t live_mount_identity(const char *dir)
 	return slot.use.n ? slot.use.storages[0].identity : 0;
 }
 
-/* The caller frees the result. */
-static char *live_mount_folder(const struct mount_record *m)
-{
-	struct local_node node;
-	char *folder = NULL;
-
-	if (m->folder)
-		return mem_str(m->folder);
-	if (node_read(&node, m->slot, NULL) == 0)
-		for (size_t i = 0; !folder && i < node.n; i++)
-			if (node.roles[i].mountpoint)
-				folder = mem_str(node.roles[i].mountpoint);
-	node_close(&node);
-	return folder ? folder : mem_printf("of %s", m->uri);
-}
-
 /* ---- overlaps ---- */
 
 static const char *uri_after_scheme(const char *uri)
@@ -143,7 +126,7 @@ static void search_add(struct mount_search *s, const struct mount_record *m,
 		}
 	s->found = mem_resize(s->found, s->n + 2, sizeof(*s->found));
 	s->found[s->n++] = (struct live_mount){ mem_str(m->slot),
-						live_mount_folder(m), path };
+						mem_str(m->folder), path };
 	s->found[s->n].slot = NULL;
 }
 
@@ -172,12 +155,12 @@ static void search_examine(struct mount_search *s, const char *slot)
 {
 	char *path = mem_printf("%s/" SLOT_DESCRIPTION, slot);
 	json_t *job = json_load_file(path, 0, NULL);
-	struct mount_record m = { .slot = slot };
+	struct mount_record m = { .slot = slot, .folder = slot };
 
 	if (job &&
-	    !json_unpack(job, "{s:n, s:[s]}", "command", "writable", &m.uri) &&
+	    !json_unpack(job, "{s:n, s:[s], s?s}", "command", "writable",
+			 &m.uri, "folder", &m.folder) &&
 	    live_mount_state(slot) == LIVE_MOUNT_RUNS) {
-		m.folder = json_string_value(json_object_get(job, "folder"));
 		m.identity = live_mount_identity(slot);
 		search_add_overlaps(s, &m);
 	}

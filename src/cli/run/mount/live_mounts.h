@@ -1,7 +1,6 @@
 /*
  * Finds the account's mounts (holder.h) on this node that write to a storage of
- * a job.  It reads only their slots, so a frozen mount blocks no call.  The
- * mounts may be of release 0.8.0.
+ * a job.  It reads only their slots, so a frozen mount blocks no call.
  */
 #pragma once
 

@@ -34,11 +34,7 @@
 #define STORAGE_FORMAT "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d\n"
 #define DRAFTS         "drafts-" /* begins the names of the worker's draft folders */
 
-enum {
-	RECORD_MAX = 256 + 64 * RUN_STORAGES_MAX,
-	OLD_INDEX_MAGIC = 0x1ac4ed5e,
-	OLD_INDEX_CLEAN = 3,
-};
+enum { RECORD_MAX = 256 + 64 * RUN_STORAGES_MAX };
 
 _Static_assert(FORMAT_NEWEST == FORMAT_0_10 && SLOT_VERSION == 5,
 	       "a new format needs a new SLOT_VERSION");
@@ -337,39 +333,12 @@ static uint64_t slot_used_ms(const struct slot *slot)
 	return fstat(slot->fd, &st) == 0 ? slot_mtime_ms(&st) : 0;
 }
 
-/* A worker of 0.7.0 or older notices missing subdirectories only after a crash.
- * So its index loses the last record, if that says that the stop was clean. */
-static void slot_distrust_old_index(const struct slot *slot)
-{
-	struct {
-		uint32_t magic, crc;
-		uint8_t kind, rest[39];
-	} last;
-	char version[16];
-	off_t at;
-	int fd;
-
-	slot_read_text(slot->dir, RECORD, version, sizeof(version));
-	if (strtoul(version, NULL, 10) > SLOT_VERSION_0_5)
-		return;
-	fd = openat(slot->fd, INDEX, O_RDWR | O_CLOEXEC);
-	if (fd < 0)
-		return;
-	at = lseek(fd, -(off_t)sizeof(last), SEEK_END);
-	if (at < 0 || read(fd, &last, sizeof(last)) != sizeof(last) ||
-	    (last.magic == OLD_INDEX_MAGIC && last.kind == OLD_INDEX_CLEAN &&
-	     ftruncate(fd, at) < 0))
-		unlinkat(slot->fd, INDEX, 0);
-	close(fd);
-}
-
 bool slot_trim(const struct slot *slot, const uint8_t *subdirs, unsigned n)
 {
 	const uint64_t used_ms = slot_used_ms(slot);
 	bool has_shrunk = false;
 	char below[32];
 
-	slot_distrust_old_index(slot);
 	for (unsigned i = 0; i < n; i++) {
 		snprintf(below, sizeof(below), "/" SLOT_CACHE "/%02x",
 			 subdirs[i]);

@@ -49,19 +49,6 @@ static void requests_add(struct requests *all, struct request r)
 
 /* ---- the requests of slots ---- */
 
-/* Releases up to 0.8.0 do not count their reads. */
-static uint64_t limit_most_read(const struct surveyed_slot *s)
-{
-	const struct ledger *l = &s->ledger;
-
-	if (l->request.data_set)
-		return l->request.data_set;
-	if (l->report.capacity && !l->report.bytes)
-		return NO_DATA_SET;
-	return s->use.n ? s->use.storages[0].identity
-			: strtoull(strrchr(s->dir, '/') + 1, NULL, 16);
-}
-
 /* Identifies the read-only storages, in any order.  0: there is none. */
 static uint64_t limit_inputs(const struct slot_use *use)
 {
@@ -75,15 +62,11 @@ static uint64_t limit_inputs(const struct slot_use *use)
 
 void limit_inherit(struct ledger *l, const struct surveyed_slot *s)
 {
-	const uint64_t data_set = limit_most_read(s);
 	const uint64_t inputs = limit_inputs(&s->use);
 
 	if (l->request.inputs && l->request.inputs != inputs)
 		l->advice.asked = l->advice.asked_s = 0;
-	if ((l->request.data_set || l->report.bytes) &&
-	    slot_use_writes_to(&s->use, data_set))
-		l->request.data_set = data_set;
-	else
+	if (!slot_use_writes_to(&s->use, l->request.data_set))
 		l->request = (struct ledger_request){ .data_set = NO_DATA_SET };
 	l->request.inputs = inputs;
 }
@@ -104,27 +87,27 @@ static uint64_t limit_data_set(const struct surveyed_slot *s)
 {
 	if (s->ledger.request.inputs)
 		return s->ledger.request.inputs;
-	return limit_inputs(&s->use) ? limit_inputs(&s->use)
-				     : limit_most_read(s);
+	if (limit_inputs(&s->use))
+		return limit_inputs(&s->use);
+	return s->ledger.request.data_set ? s->ledger.request.data_set
+					  : NO_DATA_SET;
 }
 
-/* Older releases do not say, but no default exceeds half of the disk. */
+/* The ledger says it only of the last job, but no default exceeds half of the
+ * disk. */
 static bool limit_may_be_default(const struct ledger *l, uint64_t bytes,
 				 uint64_t disk_size)
 {
 	return bytes != l->report.given && bytes <= disk_size / 2;
 }
 
-/* A slot of release 0.7.0 or older shows its capacity only by its size. */
 static void requests_add_slot(struct requests *all,
 			      const struct surveyed_slot *s, uint64_t disk_size)
 {
 	const uint64_t data_set = limit_data_set(s);
 	const enum origin origin = s->runs ? FROM_RUNNING_JOB : FROM_IDLE_SLOT;
 	const struct ledger *l = &s->ledger;
-	const uint64_t last = l->advice.asked || l->report.capacity
-				      ? l->report.capacity
-				      : s->alone.bytes;
+	const uint64_t last = l->report.capacity;
 
 	requests_add(all,
 		     (struct request){ data_set, l->advice.asked,

@@ -7,7 +7,7 @@
  * follows the free space, so an ended job's default size does not raise the
  * cap.
  *
- * A slot's ledger has the requests of its jobs, in release 0.8.0 too.  They
+ * A slot's ledger has the requests of its jobs.  They
  * must outlast the slot, so those of idle slots are copied to the directory
  * `cache-sizes`, as the names of empty files.  That needs no lock.
  */
