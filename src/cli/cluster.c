@@ -175,8 +175,6 @@ int cli_seal(struct cli *cli, const char *purpose, const char *context,
 	keyring_current(&ring, cli->login->credential, cli->login->key);
 	if (ring.n > 1)
 		rv = cli_call(cli, client_keys(&ask), cli_on_keys, &ring);
-	if (rv == -EOPNOTSUPP) /* The leader's release has only one key. */
-		rv = 0;
 	if (!rv)
 		keyring_seal(&ring, purpose, context, secret, strlen(secret),
 			     out);
@@ -253,8 +251,6 @@ static int cli_find_fs_login(struct cli *cli, const struct find_hints *hints,
 	if (cli_check_one_mountpoint(cli, via->point))
 		return cli->err.code;
 	rv = cli_ask_mountpoint(cli, via->point, found, login, &err);
-	if (rv == -EOPNOTSUPP)
-		return without;
 	return rv ? err_set(&cli->err, rv, "%s", err.msg) : 0;
 }
 

@@ -95,9 +95,6 @@ int cli_health_ask(struct cli *cli, struct client_operation report,
 	cli_call_within(cli, cli->wait_ms, client_quorum(), health_on_quorum,
 			&q);
 	out->health = json_incref(json_object_get(out->report, "health"));
-	if (!out->health)
-		out->health =
-			health_json_of_old_leader(out->report, out->masters);
 	return rv;
 }
 

@@ -25,77 +25,64 @@ const char *jobs_state(const struct jobs_seen *seen)
 				  : "done";
 }
 
-static bool is_ours(const struct jobs_seen *seen, uint64_t id)
+static struct jobs_seen seen_of(const struct job_info *j)
 {
-	size_t i;
+	struct jobs_seen seen = {
+		.id = j->id,
+		.running = same_text(&j->state, "running"),
+		.cancelled = same_text(&j->state, "cancelled"),
+		.unfinished = same_text(&j->state, "failed"),
+		.files_done = j->files_done,
+		.files = j->files,
+		.bytes_done = j->bytes_done,
+		.bytes = j->bytes,
+		.failed = j->failed,
+		.started_ms = j->started_ms,
+		.ended_ms = j->ended_ms,
+		.verify = j->verify,
+		.verifying = j->verifying,
+		.persisting = j->verifying && !same_text(&j->kind, "load"),
+		.bandwidth = j->load.bandwidth,
+		.room = j->room,
+		.unmoved = j->unmoved,
+	};
 
-	for (i = 0; i < seen->n; i++)
-		if (seen->ids[i] == id)
-			return true;
-	return false;
+	if (j->room)
+		seen.takes = j->bytes * (j->load.copies ? j->load.copies : 1);
+	snprintf(seen.error, sizeof(seen.error), "%.*s", (int)j->error.len,
+		 j->error.ptr);
+	return seen;
 }
 
-static void add(struct jobs_seen *seen, const struct job_info *j)
-{
-	if (!seen->found || j->started_ms < seen->started_ms)
-		seen->started_ms = j->started_ms;
-	if (j->ended_ms > seen->ended_ms)
-		seen->ended_ms = j->ended_ms;
-	seen->found++;
-	seen->running += same_text(&j->state, "running");
-	seen->cancelled += same_text(&j->state, "cancelled");
-	seen->unfinished += same_text(&j->state, "failed");
-	seen->files_done += j->files_done;
-	seen->files += j->files;
-	seen->bytes_done += j->bytes_done;
-	seen->bytes += j->bytes;
-	seen->failed += j->failed;
-	seen->verify |= j->verify;
-	seen->verifying |= j->verifying;
-	seen->persisting |= j->verifying && !same_text(&j->kind, "load");
-	seen->bandwidth = j->load.bandwidth;
-	if (j->unmoved)
-		seen->unmoved = j->unmoved;
-	if (!seen->room && j->room) {
-		seen->room = j->room;
-		seen->takes = j->bytes * (j->load.copies ? j->load.copies : 1);
-	}
-	if (!seen->error[0])
-		snprintf(seen->error, sizeof(seen->error), "%.*s",
-			 (int)j->error.len, j->error.ptr);
-}
+struct job_search {
+	struct jobs_seen *seen;
+	bool found;
+};
 
 static int on_jobs(void *arg, const void *reply)
 {
 	const struct jobs_reply *r = reply;
-	struct jobs_seen *seen = arg;
-	size_t i;
+	struct job_search *s = arg;
 
-	for (i = 0; i < r->jobs.n; i++)
-		if (is_ours(seen, r->jobs.at[i].id))
-			add(seen, &r->jobs.at[i]);
+	for (size_t i = 0; i < r->jobs.n && !s->found; i++) {
+		s->found = r->jobs.at[i].id == s->seen->id;
+		if (s->found)
+			*s->seen = seen_of(&r->jobs.at[i]);
+	}
 	return 0;
 }
 
 int jobs_look(struct cli *cli, struct jobs_seen *seen)
 {
-	const struct jobs_seen asked = *seen;
-	size_t missing;
+	struct job_search s = { .seen = seen };
 	int rv;
 
-	*seen = asked.earlier ? *asked.earlier : (struct jobs_seen){ 0 };
-	seen->ids = asked.ids;
-	seen->n = asked.n;
-	seen->earlier = asked.earlier;
-	missing = seen->found + seen->n;
-	rv = cli_call(cli, client_jobs(seen->n == 1 ? seen->ids[0] : 0),
-		      on_jobs, seen);
-	missing -= seen->found;
-	if (!rv && missing)
-		rv = err_set(
-			&cli->err, -ENOENT,
-			"%zu of %zu jobs are no longer known to the master",
-			missing, seen->n);
+	*seen = (struct jobs_seen){ .id = seen->id };
+	rv = cli_call(cli, client_jobs(seen->id), on_jobs, &s);
+	if (!rv && !s.found)
+		rv = err_set(&cli->err, -ENOENT,
+			     "job %llu is no longer known to the master",
+			     (unsigned long long)seen->id);
 	return rv;
 }
 
@@ -128,11 +115,9 @@ static void catch_interrupt(const struct cli *cli, const struct jobs_seen *seen,
 			    unsigned columns)
 {
 	snprintf(on_interrupt, sizeof(on_interrupt),
-		 "%sacached %s %s: job %llu%s in the background%s\n",
+		 "%sacached %s %s: job %llu continues in the background%s\n",
 		 columns ? "\r\033[K" : "", cli->group, cli->command->name,
-		 (unsigned long long)seen->ids[0],
-		 seen->n > 1 ? " and the following jobs continue"
-			     : " continues",
+		 (unsigned long long)seen->id,
 		 cli->command->run == cmd_load
 			 ? "; repeat the command with --progress to check on "
 			   "it, or with --stop to cancel it"
@@ -198,17 +183,13 @@ int jobs_watch(struct cli *cli, struct jobs_seen *seen)
 
 json_t *jobs_json(const struct jobs_seen *s)
 {
-	json_t *o = json_pack(
+	return json_pack(
 		"{s:I, s:s, s:I, s:I, s:I, s:I, s:I, s:b, s:o}", "id",
-		(json_int_t)s->ids[0], "state", jobs_state(s), "files_done",
+		(json_int_t)s->id, "state", jobs_state(s), "files_done",
 		(json_int_t)s->files_done, "files", (json_int_t)s->files,
 		"bytes_done", (json_int_t)s->bytes_done, "bytes",
 		(json_int_t)s->bytes, "failed", (json_int_t)s->failed, "verify",
 		s->verify, "error", text_json(s->error, strlen(s->error)));
-
-	if (s->n > 1)
-		json_object_set_new(o, "jobs", json_integer((json_int_t)s->n));
-	return o;
 }
 
 static int on_submitted(void *arg, const void *reply)
@@ -241,7 +222,7 @@ int jobs_finish(struct cli *cli, const char *path, const struct jobs_seen *s)
 	if (status != CLI_DONE)
 		cli_fail(cli, "%s%sjob %llu %s, %llu skipped%s%s",
 			 cli->file ? "" : path, cli->file ? "" : ": ",
-			 (unsigned long long)s->ids[0], jobs_state(s),
+			 (unsigned long long)s->id, jobs_state(s),
 			 (unsigned long long)s->failed, s->error[0] ? ": " : "",
 			 s->error);
 	if (cli->json) {

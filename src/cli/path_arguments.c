@@ -112,14 +112,13 @@ static int path_on_stat(void *is_directory, const struct dirent *e)
 /* A missing path is no error here, because the command reports it. */
 static int path_refresh(struct cli *cli, const char *path, bool tree)
 {
-	uint64_t id = 0;
-	struct jobs_seen seen = { .ids = &id, .n = 1 };
+	struct jobs_seen seen = { 0 };
 	bool is_directory = false;
 	int rv = list_self(cli, path, true, path_on_stat, &is_directory);
 
 	if (rv || !tree || !is_directory)
 		return rv == -ENOENT || rv == -ENOTDIR ? 0 : rv;
-	rv = jobs_submit(cli, client_load_metadata(path, true), &id);
+	rv = jobs_submit(cli, client_load_metadata(path, true), &seen.id);
 	if (!rv)
 		rv = jobs_watch(cli, &seen);
 	if (!rv && strcmp(jobs_state(&seen), "done") != 0)

@@ -304,10 +304,6 @@ int persist_report_unstored(struct cli *cli, const char *path,
 	search.request.unstored.dropped = true;
 	if (!rv)
 		rv = cli_call(cli, search, on_unstored, &n);
-	if (rv == -EOPNOTSUPP) { /* a master of release 0.2.0 */
-		out->waiting = n.files;
-		rv = 0;
-	}
 	/* `acached run` names the waiting files itself. */
 	if (rv || !strcmp(cli->group, "run"))
 		return rv;

@@ -444,8 +444,7 @@ static uint64_t agent_poll_delay_ms(const struct agent *a, int code)
 {
 	if (code == -EACCES || code == -EPROTO || code == -ESTALE)
 		return RETRY_MAX_MS;
-	/* -EOPNOTSUPP: a master of release 0.2.0 has no trust state. */
-	if (code == -EOPNOTSUPP || !agent_is_role(a))
+	if (!agent_is_role(a))
 		return POLL_PAUSE_MS;
 	return code && code != -ECANCELED ? POLL_RETRY_MS : 0;
 }

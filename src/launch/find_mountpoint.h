@@ -26,8 +26,7 @@ const struct mountpoint *find_mountpoint(const struct find_target *t,
 
 /*
  * Like find_login(), but a mountpoint may supply the masters.  If the program
- * has no secret, *via is the mountpoint to ask; otherwise it is NULL.  The
- * other results then apply if that mountpoint is too old to issue certificates.
+ * has no secret, *via is the mountpoint to ask; otherwise it is NULL.
  */
 int find_program_login(const struct find_hints *hints,
 		       const struct find_target *t, struct found_cluster *out,

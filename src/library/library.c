@@ -285,9 +285,7 @@ static int locate_engine(struct acached *c, const char *masters,
 	const struct mountpoint *via;
 	struct found_cluster found;
 	struct login *login;
-	struct err failure;
 	int rv = find_program_login(&hints, target, &found, &login, &via, err);
-	int asked;
 
 	if (rv == -ENOENT) /* It would suggest that the file is missing. */
 		rv = found.masters ? -ENOKEY : -ENOTCONN;
@@ -297,18 +295,10 @@ static int locate_engine(struct acached *c, const char *masters,
 		c->default_masters =
 			found.by_mountpoint ? NULL : mem_str(found.masters);
 	}
-	asked = via ? get_local_engine(c, via, out, &failure) : -EOPNOTSUPP;
-	if (asked != -EOPNOTSUPP) {
+	if (via) {
 		found_cluster_close(&found);
-		return asked ? err_set(err, asked, "%s", failure.msg) : 0;
+		return get_local_engine(c, via, out, err);
 	}
-	/* After an upgrade of the mountpoint, the next call can succeed. */
-	if (via && !rv)
-		rv = err_set(err, -EACCES,
-			     "the cluster key is required: the mountpoint %s "
-			     "or its masters run an older release, which "
-			     "issues no certificates",
-			     via->point);
 	*out = rv ? NULL : find_engine(&c->engines, found.masters, NULL);
 	if (*out)
 		login_free(login);

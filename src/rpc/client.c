@@ -206,6 +206,20 @@ static int on_reply(struct rpc_lane *lane, struct frame *f, struct err *err)
 	return 0;
 }
 
+/* Whether the server has no such call.  Handlers use -EOPNOTSUPP too, so only
+ * the text of on_call() in server.c tells it, which all releases send. */
+static bool is_unknown_call(const struct rpc_pending *p)
+{
+	const size_t len = strlen(p->err.msg);
+	char end[48];
+	const size_t n =
+		(size_t)snprintf(end, sizeof(end), " does not support call %u",
+				 p->method->number);
+
+	return p->err.code == -EOPNOTSUPP && len >= n &&
+	       strcmp(p->err.msg + len - n, end) == 0;
+}
+
 static int on_error(struct rpc_lane *lane, const struct frame *f,
 		    struct err *err)
 {
@@ -224,6 +238,13 @@ static int on_error(struct rpc_lane *lane, const struct frame *f,
 	code = f->e.number && f->e.number < 10000 ? -(int)f->e.number : -EPROTO;
 	err_set(&p->err, code, "%.*s", (int)failure.message.len,
 		failure.message.ptr);
+	if (is_unknown_call(p))
+		err_set(&p->err, code,
+			"the %s runs an older release, which lacks the call "
+			"%s; upgrade acached on its host and start it again "
+			"(%s)",
+			rpc_role_name(c->first.conn.peer.role), p->method->name,
+			c->address);
 	msgpack_zone_clear(&c->zone);
 	p->done(p, code, NULL);
 	return 0;

@@ -280,7 +280,7 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 	keep_body(call, &f->e);
 	metric_add(METRIC_rpcs, 1);
 	handler = find_handler(service, f->e.number, &method, &role);
-	if (!handler) {
+	if (!handler) { /* Clients recognize this text: is_unknown_call(). */
 		rpc_fail(call, -EOPNOTSUPP, "the %s does not support call %u",
 			 service->name, f->e.number);
 		return 0;

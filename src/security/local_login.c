@@ -56,16 +56,16 @@ struct local_certificate *local_login_request(const struct login *l)
 
 static int local_login_explain(int number, const char *action, struct err *err)
 {
-	const int code = number == ENOTTY || number == ENOSYS      ? -EOPNOTSUPP
-			 : number == EINTR                         ? -ECANCELED
+	const int code = number == EINTR                           ? -ECANCELED
 			 : number == EIO || number == ECONNABORTED ? -EAGAIN
 			 : number == EMFILE || number == ETIMEDOUT ? -EAGAIN
 								   : -EACCES;
 
-	if (code == -EOPNOTSUPP)
-		return err_set(err, code,
-			       "it issues no certificates: it was unmounted, "
-			       "or runs an older release");
+	if (number == ENOTTY || number == ENOSYS)
+		return err_set(
+			err, code,
+			"it issues no certificates: it was unmounted, "
+			"or runs an older release that you must upgrade");
 	return err_set(err, code, "cannot %s it: %s", action,
 		       err_text(-number));
 }
@@ -93,10 +93,8 @@ static int local_login_ask_once(const struct login *l,
 		return err_set(err, -EACCES, "its reply is malformed");
 	if (!r->code)
 		return 0;
-	return err_set(err,
-		       r->code == -EAGAIN || r->code == -EOPNOTSUPP ? r->code
-								    : -EACCES,
-		       "%.*s", (int)r->len, r->body);
+	return err_set(err, r->code == -EAGAIN ? r->code : -EACCES, "%.*s",
+		       (int)r->len, r->body);
 }
 
 int local_login_ask(const struct login *l, struct local_certificate *request,

@@ -22,7 +22,6 @@ struct local_certificate *local_login_request(const struct login *l);
  * Asks the mountpoint, and repeats that for up to `wait_ms` while it is busy or
  * has no leader.  Errors:
  * - -EAGAIN: the time is up.
- * - -EOPNOTSUPP: the mountpoint or the masters are of an older release.
  * - -EACCES: the request is refused.
  * - -ECANCELED: a signal has interrupted it.
  */

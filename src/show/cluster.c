@@ -59,8 +59,7 @@ json_t *report_json(const struct report_reply *r)
 
 	for (i = 0; i < r->workers.n; i++)
 		json_array_append_new(workers, json_worker(&r->workers.at[i]));
-	if (r->verdict.len)
-		json_object_set_new(o, "health", health_json(r));
+	json_object_set_new(o, "health", health_json(r));
 	json_object_set_new(o, "cluster", TEXT_JSON(r->cluster));
 	json_object_set_new(o, "version", TEXT_JSON(r->version));
 	json_object_set_new(o, "uptime_ms", text_json_number(r->uptime_ms));

@@ -32,11 +32,8 @@ static json_t *health_json_assess(const struct health_facts *facts)
 
 json_t *health_json(const struct report_reply *r)
 {
-	json_t *reasons;
+	json_t *reasons = json_array();
 
-	if (!r->verdict.len)
-		return NULL;
-	reasons = json_array();
 	for (size_t i = 0; i < r->reasons.n; i++) {
 		const struct health_reason *reason = &r->reasons.at[i];
 
@@ -55,51 +52,6 @@ static const char *member_string(const json_t *object, const char *key)
 	const char *s = json_string_value(json_object_get(object, key));
 
 	return s ? s : "";
-}
-
-json_t *health_json_of_old_leader(const json_t *report, const json_t *masters)
-{
-	const json_t *workers = json_object_get(report, "workers"), *one;
-	const json_t *numbers = json_object_get(report, "numbers");
-	struct health_master *m =
-		mem_array(json_array_size(masters) + 1, sizeof(*m));
-	struct health_worker *w =
-		mem_array(json_array_size(workers) + 1, sizeof(*w));
-	const struct health_facts facts = {
-		.source = HEALTH_FROM_LEADER,
-		.masters = m,
-		.n_masters = json_array_size(masters),
-		.workers = w,
-		.n_workers = json_array_size(workers),
-		.persist_stalled = json_integer_value(
-			json_object_get(numbers, "persist_stalled")),
-	};
-	json_t *health;
-	size_t i;
-
-	json_array_foreach (masters, i, one) {
-		const json_t *heard = json_object_get(one, "heard_ms");
-
-		m[i].id = strtoull(member_string(one, "id"), NULL, 16);
-		m[i].address = member_string(one, "address");
-		m[i].votes = strcmp(member_string(one, "role"), "joins") != 0;
-		m[i].silent_ms = heard ? (uint64_t)json_integer_value(heard)
-				       : UINT64_MAX;
-	}
-	json_array_foreach (workers, i, one)
-		w[i] = (struct health_worker){
-			.id = (uint32_t)json_integer_value(
-				json_object_get(one, "id")),
-			.host = member_string(one, "host"),
-			.address = "",
-			.live = json_is_true(json_object_get(one, "live")),
-			.decommissioned = json_is_true(
-				json_object_get(one, "decommissioned")),
-		};
-	health = health_json_assess(&facts);
-	free(m);
-	free(w);
-	return health;
 }
 
 json_t *health_json_without_leader(const struct quorum_reply *q,

@@ -10,12 +10,8 @@
 
 #include "show/json.h"
 
-/* Returns the leader's verdict, or NULL if the leader runs release 0.2.0. */
+/* Returns the leader's verdict. */
 json_t *health_json(const struct report_reply *r);
-
-/* Assesses a cluster whose leader runs release 0.2.0, from report_json() and
- * the leader's masters_json(). */
-json_t *health_json_of_old_leader(const json_t *report, const json_t *masters);
 
 /* Assesses a cluster whose leader did not answer because of `error`.  `q` is
  * the view of any master, or NULL if none answered. */

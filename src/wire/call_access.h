@@ -138,7 +138,6 @@ enum {
 #define CALL_ACCESS_fsck_store       BY_ADMIN_ONLY
 #define CALL_ACCESS_heed             BY_ADMIN_ONLY
 #define CALL_ACCESS_worker_probe     BY_ADMIN_ONLY
-#define CALL_ACCESS_list_storage     BY_ADMIN_ONLY
 #define CALL_ACCESS_carry_out        BY_ADMIN_ONLY
 #define CALL_ACCESS_carry_out_if     BY_ADMIN_ONLY
 #define CALL_ACCESS_carry_out_links  BY_ADMIN_ONLY

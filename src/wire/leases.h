@@ -68,8 +68,6 @@
  *
  * Unless `leave_ms` is 0, the session ends after that time.  A census still
  * waits for the mountpoint's next process, unless `unmounted` is set.
- *
- * Fails with -EOPNOTSUPP if a master is too old to support leases.
  */
 #define RENEW_REQUEST(F)           \
 	F(u64, session)            \

@@ -12,8 +12,7 @@
 
 struct local_certificate {
 	uint8_t public_key[32]; /* set by the program */
-	/* 0, -EAGAIN if a later request may succeed, -EOPNOTSUPP if the masters
-	 * are too old, or -EACCES. */
+	/* 0, -EAGAIN if a later request may succeed, or -EACCES. */
 	int32_t code;
 	uint32_t len;       /* of `body` */
 	char masters[1024]; /* TCP addresses, comma-separated */

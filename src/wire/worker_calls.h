@@ -100,7 +100,7 @@ enum local_replica {
  * - `rest_cached`: the rest of the block is cached, so further reads may arrive
  *   in any order.
  * - `sums`: one CRC32C for each READ_SUM_BYTES of the data.
- * - `opened`: the worker knows `opens`, which release 0.2.0 ignores.
+ * - `opened`: always set, or else a client of 0.9.0 reports the open again.
  * - `key_high`, `key_low`: for `if_present`, the file's key in the worker's
  *   pool, or zeros.
  */
@@ -507,34 +507,7 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	F(bool, has_length)   \
 	F(u64, length) F(bool, unsettled) F(u64, server_time)
 
-/* A name in a storage, as its driver reports it (struct ufs_entry). */
-#define STORAGE_ENTRY(F)  \
-	F(bytes, name)    \
-	F(u32, mode)      \
-	F(u32, uid)       \
-	F(u32, gid)       \
-	F(u64, length)    \
-	F(u64, mtime_ns)  \
-	F(bytes, version) \
-	F(bytes, target)
-
-/*
- * A leader of release 0.3.0 asks for one page of a storage's directory.  Later
- * workers answer -EOPNOTSUPP, and that leader then lists the directory itself.
- */
-#define LIST_STORAGE_REQUEST(F) \
-	F(u32, mount)           \
-	F(bytes, path)          \
-	F(bytes, token)         \
-	F(u32, limit)           \
-	F(bool, current)
-#define LIST_STORAGE_REPLY(F)           \
-	F(storage_entry_array, entries) \
-	F(bool, more)                   \
-	F(bytes, token)                 \
-	F(u32, skipped)                 \
-	F(u64, options)
-
+/* Number 46 was `list_storage`, and must not be used again. */
 #define WORKER_CALLS(C)                                                        \
 	C(1, open, OPEN_REQUEST, OPEN_REPLY)                                   \
 	C(2, read, READ_REQUEST, READ_REPLY)                                   \
@@ -554,7 +527,6 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	C(17, stale, STALE_REQUEST, STALE_REPLY)                               \
 	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)          \
 	C(90, storage_read, STORAGE_READ_REQUEST, STORAGE_READ_REPLY)          \
-	C(46, list_storage, LIST_STORAGE_REQUEST, LIST_STORAGE_REPLY)          \
 	C(43, load_files, LOAD_FILES_REQUEST, LOAD_FILES_REPLY)                \
 	C(63, describe_primary, DESCRIBE_PRIMARY_REQUEST,                      \
 	  DESCRIBE_PRIMARY_REPLY)                                              \

@@ -377,13 +377,6 @@ static void forward_stale(void *role, struct rpc_call *call,
 		    (schema_ticket_array){ 0 }, false);
 }
 
-static void serve_list_storage(void *role ATTR_UNUSED, struct rpc_call *call,
-			       const void *request ATTR_UNUSED)
-{
-	rpc_fail(call, -EOPNOTSUPP,
-		 "since release 0.4.0, only the leader lists storages");
-}
-
 static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_open] = forward_open,
 	[WORKER_CALL_read] = forward_read,
@@ -422,7 +415,6 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_worker_probe] = serve_worker_probe,
 	[WORKER_CALL_storage_read] = serve_storage_read,
 	[WORKER_CALL_fill] = serve_fill,
-	[WORKER_CALL_list_storage] = serve_list_storage,
 	[WORKER_CALL_draft_write] = forward_draft_write,
 	[WORKER_CALL_draft_read] = forward_draft_read,
 	[WORKER_CALL_draft_edits] = forward_draft_edits,

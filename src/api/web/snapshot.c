@@ -405,10 +405,6 @@ static void query_members(struct cluster_snapshot *s)
 			       s);
 		return;
 	}
-	if (!json_object_get(s->result, "health"))
-		json_object_set_new(
-			s->result, "health",
-			health_json_of_old_leader(s->result, masters));
 	now_ms = (json_int_t)clock_wall_ms();
 	json_object_set_new(s->result, "time_ms", json_integer(now_ms));
 	s->queried_ms = loop_now_ms(s->api->loop);

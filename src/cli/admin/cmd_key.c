@@ -114,15 +114,8 @@ static int key_on_reply(void *arg, const void *reply)
 
 static int key_ask_leader(struct key_command *c, bool perform)
 {
-	int rv;
-
 	c->request.perform = perform;
-	rv = cli_call(c->cli, client_keys(&c->request), key_on_reply, c);
-	if (rv == -EOPNOTSUPP)
-		err_set(&c->cli->err, rv,
-			"a master runs an older release, or has not answered: "
-			"upgrade and start all masters first");
-	return rv;
+	return cli_call(c->cli, client_keys(&c->request), key_on_reply, c);
 }
 
 static bool key_ids_contain(const uint64_t *ids, size_t n, uint64_t id)
@@ -167,10 +160,7 @@ static int key_check_followers(struct key_command *c)
 
 		if (!code)
 			continue;
-		text = mem_printf("master %s: %s", m->address,
-				  code == -EOPNOTSUPP
-					  ? "it runs an old release: upgrade it"
-					  : c->cli->err.msg);
+		text = mem_printf("master %s: %s", m->address, c->cli->err.msg);
 		json_array_insert_new(c->obstacles, 0,
 				      TEXT_JSON(text_str(text)));
 		c->n_obstacles++;

@@ -78,8 +78,6 @@ static int remove_lost(struct cli *cli, const json_t *workers, const char *host,
 	return status;
 }
 
-/* The check is repeated here, because a leader of release 0.2.0 would
- * decommission a live worker. */
 static int remove_by_id(struct cli *cli, const json_t *workers, uint32_t id,
 			json_t *removed)
 {

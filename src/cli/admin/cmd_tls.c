@@ -77,8 +77,8 @@ int cmd_tls(struct cli *cli, int argc, char **argv)
 		err_set(&cli->err, -EPERM, TLS_ALLOW_OLD_REFUSAL);
 		return cli_failed(cli);
 	}
-	if (subjects_call(cli, client_tls_policy(c.action, cli_flag(cli, 'f')),
-			  tls_on_reply, &c))
+	if (cli_call(cli, client_tls_policy(c.action, cli_flag(cli, 'f')),
+		     tls_on_reply, &c))
 		return cli_failed(cli);
 	return CLI_DONE;
 }

@@ -191,9 +191,8 @@ static int token_create(struct cli *cli)
 	int status = token_take_options(&c);
 
 	if (!status &&
-	    subjects_call(cli,
-			  client_create_token(&c.token, c.ttl_ms, c.masters),
-			  token_on_created, &c))
+	    cli_call(cli, client_create_token(&c.token, c.ttl_ms, c.masters),
+		     token_on_created, &c))
 		status = cli_failed(cli);
 	for (size_t i = 0; i < c.token.paths.n; i++)
 		free(c.paths[i]);

@@ -250,10 +250,7 @@ int cmd_wait_idle(struct cli *cli, int argc ATTR_UNUSED,
 	cli->wait_ms = timeout_ms < ANSWER_MS ? timeout_ms : ANSWER_MS;
 	raise_file_limit();
 	rv = wait_idle(cli, timeout_ms, &r);
-	if (rv == -EOPNOTSUPP)
-		rv = cli_fail(cli, "the leader runs an older release: upgrade "
-				   "all masters first");
-	else if (rv < 0)
+	if (rv < 0)
 		rv = cli_failed(cli);
 	else
 		rv = print_result(cli, &r, rv, timeout);

@@ -80,19 +80,6 @@ json_t *subject_json(const struct subject_info *s)
 	return o;
 }
 
-int subjects_call(struct cli *cli, struct client_operation operation,
-		  cli_reply_fn fn, void *arg)
-{
-	const int rv = cli_call(cli, operation, fn, arg);
-
-	/* A new leader uses the same code for a follower that is too old. */
-	if (rv == -EOPNOTSUPP && !strstr(cli->err.msg, "upgrade"))
-		return err_set(&cli->err, rv,
-			       "the leader runs an older release: upgrade all "
-			       "masters first");
-	return rv;
-}
-
 /* ---- listing ---- */
 
 static const char *field_text(const json_t *o, const char *name)
@@ -133,9 +120,9 @@ static int list_fetch(struct subject_list *l)
 	int rv;
 
 	do
-		rv = subjects_call(l->cli,
-				   client_subjects(l->identities, l->last_id),
-				   list_on_page, l);
+		rv = cli_call(l->cli,
+			      client_subjects(l->identities, l->last_id),
+			      list_on_page, l);
 	while (!rv && l->more);
 	if (l->n)
 		qsort(l->items, l->n, sizeof(json_t *), list_oldest_first);
@@ -360,8 +347,7 @@ int subjects_run(struct cli *cli, bool identities, int argc, char **argv)
 				  "shows the IDs",
 				  kind_of(identities));
 	if (revoke_find(cli, identities, argv[1], &id) ||
-	    subjects_call(cli, client_revoke(identities, id), revoke_on_reply,
-			  cli))
+	    cli_call(cli, client_revoke(identities, id), revoke_on_reply, cli))
 		return cli_failed(cli);
 	return CLI_DONE;
 }

@@ -81,11 +81,7 @@ static int top_mounts_on_reply(void *arg, const void *reply)
 
 int top_mounts_take(struct top_mounts *t, struct cli *cli)
 {
-	const int rv =
-		cli_call(cli, client_mount_reads(), top_mounts_on_reply, t);
-
-	/* Release 0.2.0 does not have the call. */
-	return rv == -EOPNOTSUPP ? 0 : rv;
+	return cli_call(cli, client_mount_reads(), top_mounts_on_reply, t);
 }
 
 /* A mount's numbers per second. */

@@ -137,13 +137,10 @@ static void probe_mount(struct cli *cli, const struct probe_target *mount,
 				     "the storage is empty on this worker but "
 				     "not on the master; check that its file "
 				     "system is mounted");
-		/* Older workers do not support the probe.  Other errors are
-		 * only warnings, because the cluster may still work: the worker
-		 * may be unreachable only from this host, or its credentials
-		 * may allow reading but not listing. */
-		if (rv == -EOPNOTSUPP)
-			rv = 0;
-		else if (rv)
+		/* Errors are only warnings, because the cluster may still work:
+		 * the worker may be unreachable only from this host, or its
+		 * credentials may allow reading but not listing. */
+		if (rv)
 			add_finding(f, WARN, mount, w, cli->err.msg);
 	}
 }

@@ -13,15 +13,14 @@
 
 int cmd_load_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
-	uint64_t id = 0;
-	struct jobs_seen seen = { .ids = &id, .n = 1 };
+	struct jobs_seen seen = { 0 };
 	char *path;
 	int rv = cli_path(cli, argv[0], &path);
 
 	if (rv)
 		return rv;
 	rv = jobs_submit(cli, client_load_metadata(path, cli_flag(cli, 'R')),
-			 &id);
+			 &seen.id);
 	if (!rv)
 		rv = jobs_watch(cli, &seen);
 	rv = rv ? cli_failed_at(cli, path) : jobs_finish(cli, path, &seen);
@@ -33,7 +32,7 @@ int cmd_job_status(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	char *end, done[32], all[32];
 	const uint64_t id = strtoull(argv[0], &end, 10);
-	struct jobs_seen seen = { .ids = &id, .n = 1 };
+	struct jobs_seen seen = { .id = id };
 	int rv = 0;
 
 	if (!isdigit((unsigned char)argv[0][0]) || *end || !id)

@@ -20,11 +20,11 @@ struct load {
 	struct cli *cli;
 	char *name;             /* the path, or the file with the list */
 	bool is_list;           /* from a file, or the matches of a wildcard */
-	bool detach;            /* do not wait for the jobs */
+	bool detach;            /* do not wait for the job */
 	struct load_list *list; /* NULL unless `is_list` */
 	struct load_options how;
-	struct load_ids ids;
-	struct job_found_reply found; /* the sums over those jobs */
+	uint64_t id; /* of the job, or 0 */
+	struct job_found_reply found;
 };
 
 static void load_close(struct load *l)
@@ -33,7 +33,6 @@ static void load_close(struct load *l)
 	l->cli->line = 0;
 	load_list_free(l->list);
 	load_options_free(&l->how);
-	free(l->ids.at);
 	free(l->name);
 }
 
@@ -65,7 +64,7 @@ static int warn_of_overlap(void *arg, const void *reply)
 	for (i = 0; i < r->jobs.n && !found; i++) {
 		j = &r->jobs.at[i];
 		path = mem_strn(j->path.ptr, j->path.len);
-		found = is_running_load(j) && j->id < l->ids.at[0] &&
+		found = is_running_load(j) && j->id < l->id &&
 			(is_within(path, l->name) || is_within(l->name, path));
 		if (found)
 			cli_warn(l->cli,
@@ -84,8 +83,8 @@ static bool load_syncs(const struct cli *cli)
 	       !cli->refresh;
 }
 
-/* Unless the command detaches, this waits for the jobs and fills `seen`. */
-static int run_jobs(struct load *l, struct jobs_seen *seen)
+/* Unless the command detaches, this waits for the job and fills `seen`. */
+static int run_job(struct load *l, struct jobs_seen *seen)
 {
 	const struct client_load load = {
 		.path = l->name,
@@ -97,15 +96,17 @@ static int run_jobs(struct load *l, struct jobs_seen *seen)
 
 	if (l->is_list) {
 		rv = l->cli->pattern ? 0 : load_list_read(l->list);
-		return rv ? rv
-			  : load_list_submit(l->list, load, &l->ids,
-					     l->detach ? NULL : seen);
+		if (!rv)
+			rv = load_list_submit(l->list, load, &l->id);
+		if (rv)
+			return rv;
+	} else {
+		rv = jobs_submit(l->cli, client_load(&load), &l->id);
+		if (!rv)
+			rv = cli_call(l->cli, client_jobs(0), warn_of_overlap,
+				      l);
 	}
-	l->ids = (struct load_ids){ mem_alloc(sizeof(*l->ids.at)), 1 };
-	rv = jobs_submit(l->cli, client_load(&load), l->ids.at);
-	if (!rv)
-		rv = cli_call(l->cli, client_jobs(0), warn_of_overlap, l);
-	*seen = (struct jobs_seen){ .ids = l->ids.at, .n = 1 };
+	*seen = (struct jobs_seen){ .id = l->id };
 	if (!rv && !l->detach)
 		rv = jobs_watch(l->cli, seen);
 	return rv ? cli_failed_at(l->cli, l->name) : 0;
@@ -116,10 +117,7 @@ static int on_found(void *arg, const void *reply)
 	const struct job_found_reply *r = reply;
 	struct load *l = arg;
 
-	l->found.requests += r->requests;
-	l->found.new += r->new;
-	l->found.changed += r->changed;
-	l->found.gone += r->gone;
+	l->found = *r;
 	if (r->warning.len)
 		cli_warn(l->cli,
 			 "a listing failed, so the load has used the known "
@@ -132,10 +130,8 @@ static int on_found(void *arg, const void *reply)
  * would mislead after a failure. */
 static void print_found(struct load *l, bool failed)
 {
-	for (size_t i = 0; i < l->ids.n; i++)
-		if (cli_call(l->cli, client_job_found(l->ids.at[i]), on_found,
-			     l))
-			return;
+	if (cli_call(l->cli, client_job_found(l->id), on_found, l))
+		return;
 	if (l->found.new || l->found.changed || l->found.gone ||
 	    (l->found.requests && !failed))
 		fprintf(l->cli->errors,
@@ -162,33 +158,27 @@ static int submit(struct load *l)
 	int rv = load_options_read(l->cli, &l->how);
 
 	if (!rv)
-		rv = run_jobs(l, &seen);
+		rv = run_job(l, &seen);
 	if (rv)
 		return rv;
 	if (!l->detach)
 		return load_finish(l, &seen);
-	if (l->ids.n > 1)
-		cli_warn(l->cli,
-			 "the load is split into %zu jobs, of which only the "
-			 "first is printed; use --progress to follow them all",
-			 l->ids.n);
 	if (l->cli->json)
 		return cli_print_json(
-			l->cli,
-			json_pack("{s:I}", "id", (json_int_t)l->ids.at[0]));
+			l->cli, json_pack("{s:I}", "id", (json_int_t)l->id));
 	if (cli_flag(l->cli, OPT_ASYNC))
 		fprintf(l->cli->out,
 			"Submitted distLoad job successfully, jobControlId = "
 			"%llu\n",
-			(unsigned long long)l->ids.at[0]);
+			(unsigned long long)l->id);
 	else
 		fprintf(l->cli->out,
 			"Load '%s' is successfully submitted. JobId: %llu\n",
-			TEXT_PATH(l->name), (unsigned long long)l->ids.at[0]);
+			TEXT_PATH(l->name), (unsigned long long)l->id);
 	return CLI_DONE;
 }
 
-/* The last ones of this name: of each batch the newest. */
+/* Finding jobs by their name. */
 
 static bool is_named(const struct job_info *j, const char *name)
 {
@@ -197,51 +187,19 @@ static bool is_named(const struct job_info *j, const char *name)
 	       memcmp(j->path.ptr, name, j->path.len) == 0;
 }
 
-/* The number of batches of the newest job of this list; 0: there is none. */
-static size_t newest_batches(const struct load *l, const struct jobs_reply *r)
-{
-	const size_t len = strlen(l->name);
-	const schema_bytes *path;
-	size_t i, k, n = 0, found = 0;
-	char *text;
-
-	for (i = 0; i < r->jobs.n; i++) {
-		path = &r->jobs.at[i].path;
-		if (path->len <= len || memcmp(path->ptr, l->name, len) != 0)
-			continue;
-		text = mem_strn((const char *)path->ptr + len, path->len - len);
-		if (sscanf(text, "#%zu/%zu", &k, &n) == 2)
-			found = n;
-		free(text);
-	}
-	return found;
-}
-
+/* Finds the newest job. */
 static int on_jobs(void *arg, const void *reply)
 {
 	const struct jobs_reply *r = reply;
 	struct load *l = arg;
-	const size_t n = l->is_list ? newest_batches(l, r) : 1;
-	char *name;
-	size_t i, k;
+	char *name =
+		l->is_list ? load_list_job_name(l->name) : mem_str(l->name);
 
-	l->ids.at = mem_array(n + 1, sizeof(*l->ids.at));
-	for (k = 1; k <= n; k++) {
-		name = l->is_list ? load_list_job_name(l->name, k, n)
-				  : mem_str(l->name);
-		for (i = r->jobs.n; i > 0; i--)
-			if (is_named(&r->jobs.at[i - 1], name))
-				break;
-		if (i)
-			l->ids.at[l->ids.n++] = r->jobs.at[i - 1].id;
-		free(name);
-	}
+	for (size_t i = 0; i < r->jobs.n; i++)
+		if (is_named(&r->jobs.at[i], name))
+			l->id = r->jobs.at[i].id;
+	free(name);
 	return 0;
-}
-
-static int find_jobs(struct load *l)
-{
-	return cli_call(l->cli, client_jobs(0), on_jobs, l);
 }
 
 /* Progress, in the words of Alluxio. */
@@ -336,11 +294,11 @@ static int progress(struct load *l)
 
 	if (format == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
-	rv = find_jobs(l);
-	if (!rv && l->ids.n == 0)
+	rv = cli_call(l->cli, client_jobs(0), on_jobs, l);
+	if (!rv && !l->id)
 		return cli_fail(l->cli, "Cannot find load job for path %s",
 				l->name);
-	seen = (struct jobs_seen){ .ids = l->ids.at, .n = l->ids.n };
+	seen = (struct jobs_seen){ .id = l->id };
 	if (!rv)
 		rv = jobs_look(l->cli, &seen);
 	if (rv)
@@ -355,32 +313,45 @@ static int progress(struct load *l)
 }
 
 /* A path may have been submitted more than once. */
+struct running_loads {
+	const char *name;
+	uint64_t *ids;
+	size_t n;
+};
+
 static int on_running_jobs(void *arg, const void *reply)
 {
 	const struct jobs_reply *r = reply;
-	struct load *l = arg;
-	size_t i;
+	struct running_loads *all = arg;
 
-	l->ids.at = mem_array(r->jobs.n + 1, sizeof(*l->ids.at));
-	for (i = 0; i < r->jobs.n; i++)
+	all->ids = mem_array(r->jobs.n + 1, sizeof(*all->ids));
+	for (size_t i = 0; i < r->jobs.n; i++)
 		if (is_running_load(&r->jobs.at[i]) &&
-		    is_named(&r->jobs.at[i], l->name))
-			l->ids.at[l->ids.n++] = r->jobs.at[i].id;
+		    is_named(&r->jobs.at[i], all->name))
+			all->ids[all->n++] = r->jobs.at[i].id;
 	return 0;
 }
 
 static int stop_jobs(struct load *l)
 {
-	size_t i, stopped = 0;
-	int rv = cli_call(l->cli, client_jobs(0),
-			  l->is_list ? on_jobs : on_running_jobs, l);
+	struct running_loads all = { .name = l->name };
+	size_t stopped = 0;
+	int rv;
 
-	for (i = 0; i < l->ids.n && !rv; i++) {
-		rv = cli_call(l->cli, client_cancel_job(l->ids.at[i]), NULL,
+	if (l->is_list) {
+		rv = cli_call(l->cli, client_jobs(0), on_jobs, l);
+		all.ids = mem_copy(&l->id, sizeof(l->id));
+		all.n = l->id != 0;
+	} else {
+		rv = cli_call(l->cli, client_jobs(0), on_running_jobs, &all);
+	}
+	for (size_t i = 0; i < all.n && !rv; i++) {
+		rv = cli_call(l->cli, client_cancel_job(all.ids[i]), NULL,
 			      NULL);
 		stopped += rv == 0;
 		rv = rv == -ENOENT ? 0 : rv; /* it has ended */
 	}
+	free(all.ids);
 	if (rv)
 		return cli_failed_at(l->cli, l->name);
 	if (!stopped)

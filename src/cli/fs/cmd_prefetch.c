@@ -86,7 +86,7 @@ static int open_control(struct prefetch_command *t)
 
 /* ---- paths that were not found ---- */
 
-/* Returns zeros for a mountpoint of release 0.7.0. */
+/* Returns zeros if the mountpoint does not answer. */
 static struct prefetch_status read_status(const struct prefetch_command *t)
 {
 	const int dir = open(t->point, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

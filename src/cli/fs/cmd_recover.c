@@ -94,9 +94,6 @@ static int recover_run(struct recover_command *c)
 	int rv = recover_call(c, false);
 	const bool changes = c->total && !cli_flag(cli, 'n');
 
-	if (rv == -EOPNOTSUPP)
-		return cli_fail(cli, "the leader is older than release 0.4.0: "
-				     "upgrade the masters");
 	if (!rv && !c->total) /* reports a mistyped path */
 		rv = cli_call(cli, client_stat(c->path, false), NULL, NULL);
 	if (!rv && changes)

@@ -625,9 +625,7 @@ static int create_run(struct creation *c)
 	};
 	int rv = storage_walk_check_right(c->cli);
 
-	if (!rv && !cli_flag(c->cli, 't') &&
-	    storage_walk_supports(c->cli, SCAN_SHOWN,
-				  "the snapshot gets the storage's times"))
+	if (!cli_flag(c->cli, 't'))
 		c->walk.what = SCAN_SHOWN;
 	if (!rv)
 		progress_init(&c->progress, c->cli);

@@ -243,9 +243,7 @@ static int verify_compare(struct verification *v)
 		return rv;
 	if (rv)
 		cli_warn(v->cli, "%s", TEXT_PATH(v->cli->err.msg));
-	v->tries_reads =
-		!cli_flag(v->cli, 'n') &&
-		storage_walk_supports(v->cli, SCAN_READ, "no file is read");
+	v->tries_reads = !cli_flag(v->cli, 'n');
 	rv = v->lost || v->tries_reads ? verify_pass(v, verify_file) : 0;
 	return storage_reads_flush(&v->reads) ? v->cli->err.code : rv;
 }

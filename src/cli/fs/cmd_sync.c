@@ -17,7 +17,6 @@
 struct sync_command {
 	struct cli *cli;
 	const char *path;
-	uint64_t id; /* the job */
 	struct jobs_seen seen;
 	struct job_found_reply found;
 	bool forgotten; /* `found` was lost in a change of leader */
@@ -35,7 +34,8 @@ static int poll_job(struct sync_command *s)
 
 	if (rv)
 		return rv;
-	rv = cli_call(s->cli, client_job_found(s->id), on_found, &s->found);
+	rv = cli_call(s->cli, client_job_found(s->seen.id), on_found,
+		      &s->found);
 	s->forgotten = rv == -ENOENT;
 	return s->forgotten ? 0 : rv;
 }
@@ -111,15 +111,14 @@ static int print_result(const struct sync_command *s)
 
 int cmd_sync_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
-	struct sync_command s = { .cli = cli, .seen = { .n = 1 } };
+	struct sync_command s = { .cli = cli };
 	char *path;
 	int rv = cli_path(cli, argv[0], &path);
 
 	if (rv)
 		return rv;
 	s.path = path;
-	s.seen.ids = &s.id;
-	rv = jobs_submit(cli, client_load_metadata(path, true), &s.id);
+	rv = jobs_submit(cli, client_load_metadata(path, true), &s.seen.id);
 	if (!rv)
 		rv = watch(&s);
 	if (rv)

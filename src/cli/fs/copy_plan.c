@@ -166,27 +166,26 @@ int copy_plan_check_move(const struct copy_plan *m)
 int copy_plan_run_job(const struct copy_plan *m, struct client_copy *how)
 {
 	struct cli *cli = m->cli;
-	uint64_t id;
-	struct jobs_seen seen = { .ids = &id, .n = 1 };
+	struct jobs_seen seen = { 0 };
 
 	if (cli_write_type(cli, &how->type))
 		return CLI_USAGE;
 	how->from = m->from.path;
 	how->to = m->to.path;
-	if (jobs_submit(cli, client_copy(how), &id))
+	if (jobs_submit(cli, client_copy(how), &seen.id))
 		return cli_failed_at(cli, how->from);
 	if (!cli_flag(cli, 's'))
 		return jobs_watch(cli, &seen)
 			       ? cli_failed(cli)
 			       : jobs_finish(cli, how->to, &seen);
 	if (cli->json)
-		return cli_print_json(cli,
-				      json_pack("{s:I}", "id", (json_int_t)id));
+		return cli_print_json(
+			cli, json_pack("{s:I}", "id", (json_int_t)seen.id));
 	fprintf(cli->out,
 		"Submitted job %" PRIu64
 		": run `acached fs getCmdStatus %" PRIu64
 		"` to see its progress\n",
-		id, id);
+		seen.id, seen.id);
 	return CLI_DONE;
 }
 

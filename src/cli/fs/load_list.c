@@ -17,18 +17,9 @@
 #define PARTS_IN_MEMORY 16
 #define PARTS_MAX       (PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM)
 
-/* If the list is split, each job takes as many paths as one call may carry. */
-#define BATCH_BYTES ((size_t)256 << 10)
-#define BATCH_PATHS 5000
-/* The masters remember only JOBS_REMEMBERED finished jobs.  More are followed
- * in rounds, which leave room for the jobs of others. */
-#define JOBS_REMEMBERED 256
-#define ROUND_JOBS      128
-#define SLOT_WAIT_MS    1000
-
-struct batch_size {
-	size_t paths, bytes;
-};
+/* A list of up to this size is sent with the call that submits its job. */
+#define SHORT_BYTES ((size_t)256 << 10)
+#define SHORT_PATHS 5000
 
 struct load_list {
 	struct cli *cli;
@@ -42,11 +33,7 @@ struct load_list {
 	int spool; /* the temporary file with the other parts, or -1 */
 	struct path_list_cursor cursor;
 	uint8_t part[PATH_LIST_PART_BYTES]; /* open, or last read back */
-	size_t n_batches;                   /* if the list is split */
-	struct batch_size last_batch;
-	bool follows;           /* the command waits for the jobs */
-	bool has_waited;        /* for a job slot */
-	struct jobs_seen ended; /* the totals of the finished rounds */
+	size_t call_bytes; /* that the paths would take in one call */
 };
 
 struct load_list *load_list_new(struct cli *cli, const char *name)
@@ -71,9 +58,9 @@ void load_list_free(struct load_list *list)
 	free(list);
 }
 
-char *load_list_job_name(const char *name, size_t k, size_t n)
+char *load_list_job_name(const char *name)
 {
-	return mem_printf("%s#%zu/%zu", name, k, n);
+	return mem_printf("%s#1/1", name);
 }
 
 /* Keeping the parts. */
@@ -148,17 +135,6 @@ static int get_part(struct load_list *list, uint32_t index, schema_bytes *out)
 
 /* Reading. */
 
-static bool batch_has_room(const struct batch_size *b, size_t len)
-{
-	return b->paths < BATCH_PATHS && b->bytes + len + 8 <= BATCH_BYTES;
-}
-
-static void batch_add(struct batch_size *b, size_t len)
-{
-	b->paths++;
-	b->bytes += len + 8;
-}
-
 static int append_path(struct load_list *list, schema_bytes path)
 {
 	int rv = 0;
@@ -179,11 +155,8 @@ static int append_path(struct load_list *list, schema_bytes path)
 			       " MiB in the masters; split it, or list "
 			       "directories instead of their files",
 			       list->n_paths, PATH_LIST_COST_MAX >> 20);
-	if (!list->n_paths++ || !batch_has_room(&list->last_batch, path.len)) {
-		list->n_batches++;
-		list->last_batch = (struct batch_size){ 0 };
-	}
-	batch_add(&list->last_batch, path.len);
+	list->n_paths++;
+	list->call_bytes += path.len + 8;
 	return 0;
 }
 
@@ -279,139 +252,28 @@ unsigned load_list_find_line(struct load_list *list, const char *error)
 
 /* Submitting. */
 
-static void add_id(struct load_ids *ids, uint64_t id)
-{
-	ids->at = mem_resize(ids->at, ids->n + 1, sizeof(*ids->at));
-	ids->at[ids->n++] = id;
-}
-
-/* The paths of one job of a list that is split. */
-struct batch {
-	struct batch_size size;
-	schema_bytes paths[BATCH_PATHS];
-	char text[BATCH_BYTES];
-};
-
-/* Waits for the jobs that were submitted since the last call. */
-static int follow_round(struct load_list *list, const struct load_ids *ids)
-{
-	struct jobs_seen seen = {
-		.ids = ids->at + list->ended.found,
-		.n = ids->n - list->ended.found,
-		.earlier = &list->ended,
-	};
-	const int rv = jobs_watch(list->cli, &seen);
-
-	if (rv)
-		return rv;
-	list->ended = seen;
-	list->ended.ids = ids->at;
-	list->ended.n = ids->n;
-	list->ended.earlier = NULL;
-	return 0;
-}
-
-static void warn_of_waiting(struct load_list *list)
-{
-	if (list->has_waited)
-		return;
-	list->has_waited = true;
-	cli_warn(list->cli,
-		 "keep this command running, since it can start only some of "
-		 "the list's %zu jobs at a time; after `acached admin upgrade "
-		 "finalize`, a list is one job",
-		 list->n_batches);
-	fflush(list->cli->errors);
-}
-
-static int load_stopped(struct load_list *list, const struct load_ids *ids)
-{
-	return err_set(
-		&list->cli->err, -ECANCELED,
-		"the load was stopped after %zu of its %zu jobs had started",
-		ids->n, list->n_batches);
-}
-
-/* Waits for a free job slot for as long as the list's own jobs hold some. */
-static int submit_when_free(struct load_list *list,
-			    const struct client_load *how,
-			    const struct load_ids *ids, uint64_t *id)
-{
-	struct jobs_seen own = { .ids = ids->at,
-				 .n = ids->n,
-				 .running = ids->n };
-	int rv;
-
-	while ((rv = jobs_submit(list->cli, client_load(how), id)) == -EBUSY &&
-	       own.running) {
-		warn_of_waiting(list);
-		cli_wait(list->cli, SLOT_WAIT_MS);
-		rv = jobs_look(list->cli, &own);
-		if (rv && rv != -ENOENT) /* ended jobs may be forgotten */
-			break;
-		if (own.cancelled)
-			return load_stopped(list, ids);
-	}
-	return rv;
-}
-
-static bool round_is_full(const struct load_list *list,
-			  const struct load_ids *ids)
-{
-	return list->follows && list->n_batches > JOBS_REMEMBERED &&
-	       ids->n - list->ended.found == ROUND_JOBS;
-}
-
-static int submit_batch(struct load_list *list, struct client_load how,
-			struct batch *b, struct load_ids *ids)
-{
-	char *name =
-		load_list_job_name(list->name, ids->n + 1, list->n_batches);
-	uint64_t id = 0;
-	int rv = 0;
-
-	if (round_is_full(list, ids)) {
-		warn_of_waiting(list);
-		rv = follow_round(list, ids);
-	}
-	if (list->ended.cancelled)
-		rv = load_stopped(list, ids);
-	how.path = name;
-	how.paths = (schema_bytes_array){ b->paths, b->size.paths };
-	if (!rv)
-		rv = submit_when_free(list, &how, ids, &id);
-	if (!rv)
-		add_id(ids, id);
-	b->size = (struct batch_size){ 0 };
-	free(name);
-	return rv;
-}
-
-static int submit_batches(struct load_list *list, struct client_load how,
-			  struct load_ids *ids)
+static int submit_short(struct load_list *list, struct client_load how,
+			uint64_t *id)
 {
 	struct path_list_cursor *c = &list->cursor;
-	struct batch *b = mem_alloc(sizeof(*b));
-	schema_bytes part;
+	schema_bytes *paths = mem_array(list->n_paths, sizeof(*paths)), part;
+	char *text = mem_alloc(list->call_bytes), *at = text;
+	size_t n = 0;
 	int rv = 0;
 
 	for (uint32_t i = 0; i < list->n_parts && !rv; i++) {
 		rv = get_part(list, i, &part);
 		c->at = c->len = 0;
 		while (!rv && path_list_next(c, part) == 1) {
-			if (!batch_has_room(&b->size, c->len))
-				rv = submit_batch(list, how, b, ids);
-			b->paths[b->size.paths] = (schema_bytes){
-				memcpy(b->text + b->size.bytes, c->path,
-				       c->len),
-				c->len,
-			};
-			batch_add(&b->size, c->len);
+			paths[n++] = (schema_bytes){ at, c->len };
+			at = mempcpy(at, c->path, c->len);
 		}
 	}
+	how.paths = (schema_bytes_array){ paths, n };
 	if (!rv)
-		rv = submit_batch(list, how, b, ids);
-	free(b);
+		rv = jobs_submit(list->cli, client_load(&how), id);
+	free(text);
+	free(paths);
 	return rv;
 }
 
@@ -443,56 +305,47 @@ static int send_parts(struct load_list *list, uint64_t job)
 	return rv;
 }
 
-static int submit_whole(struct load_list *list, struct client_load how,
-			struct load_ids *ids)
+/* A part of the list is of no use, and the user would not know which it is. */
+static void cancel_job(struct cli *cli, uint64_t id)
 {
-	char *name = load_list_job_name(list->name, 1, 1);
+	const struct err cause = cli->err;
+
+	(void)cli_call(cli, client_cancel_job(id), NULL, NULL);
+	cli->err = cause;
+}
+
+static int submit_long(struct load_list *list, struct client_load how,
+		       uint64_t *id)
+{
 	const struct list_size size = {
 		.parts = list->n_parts,
 		.paths = list->n_paths,
 	};
 	struct submit_list_reply reply;
-	int rv;
+	int rv = cli_call(list->cli, client_load_list(&how, size),
+			  on_list_submitted, &reply);
 
-	how.path = name;
-	rv = cli_call(list->cli, client_load_list(&how, size),
-		      on_list_submitted, &reply);
-	free(name);
 	if (rv)
 		return rv;
-	add_id(ids, reply.id);
-	return send_parts(list, reply.id);
-}
-
-/* A part of the list is of no use, and the user would not know which it is. */
-static void cancel_all(struct load_list *list, const struct load_ids *ids)
-{
-	const struct err cause = list->cli->err;
-	int rv = 0;
-
-	for (size_t i = list->ended.found; i < ids->n && (!rv || rv == -ENOENT);
-	     i++)
-		rv = cli_call(list->cli, client_cancel_job(ids->at[i]), NULL,
-			      NULL);
-	list->cli->err = cause;
+	*id = reply.id;
+	rv = send_parts(list, *id);
+	if (rv)
+		cancel_job(list->cli, *id);
+	return rv;
 }
 
 int load_list_submit(struct load_list *list, struct client_load how,
-		     struct load_ids *ids, struct jobs_seen *seen)
+		     uint64_t *id)
 {
+	const bool is_short =
+		list->n_paths <= SHORT_PATHS && list->call_bytes <= SHORT_BYTES;
+	char *name = load_list_job_name(list->name);
 	int rv = close_part(list);
 
-	list->follows = seen != NULL;
+	how.path = name;
 	if (!rv)
-		rv = list->n_batches > 1 ? submit_whole(list, how, ids)
-					 : -EOPNOTSUPP;
-	if (rv == -EOPNOTSUPP && !ids->n)
-		rv = submit_batches(list, how, ids);
-	if (rv) {
-		cancel_all(list, ids);
-	} else if (seen) {
-		rv = follow_round(list, ids);
-		*seen = list->ended;
-	}
+		rv = is_short ? submit_short(list, how, id)
+			      : submit_long(list, how, id);
+	free(name);
 	return rv ? cli_failed_at(list->cli, list->name) : 0;
 }

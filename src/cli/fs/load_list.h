@@ -5,9 +5,6 @@
  * kept in a temporary file, so the command's memory does not grow with it.
  * Nothing is submitted before all of it has been read and found valid.
  *
- * Its jobs are named "NAME#K/N".  N is 1, unless the masters cannot take a long
- * list as one job, and it is split.
- *
  * Functions that return an int print the failure, and return an exit status.
  */
 #pragma once
@@ -15,12 +12,6 @@
 #include "cli/jobs.h"
 
 struct load_list;
-
-/* The jobs of one command. */
-struct load_ids {
-	uint64_t *at;
-	size_t n;
-};
 
 /* `name` must stay valid. */
 struct load_list *load_list_new(struct cli *cli, const char *name);
@@ -32,15 +23,13 @@ int load_list_add(struct load_list *list, const char *word);
 /* Adds the lines of the file `name`, or of standard input if that is "-". */
 int load_list_read(struct load_list *list);
 
-/* Starts the jobs, and appends their ids.  `how` has no paths yet.  Unless
- * `seen` is NULL, it also follows them to their end, and puts their totals
- * there. */
+/* Starts the job.  `how` has no paths yet. */
 int load_list_submit(struct load_list *list, struct client_load how,
-		     struct load_ids *ids, struct jobs_seen *seen);
+		     uint64_t *id);
 
 /* After the submission, returns the line of the path that a job's error begins
  * with, or 0. */
 unsigned load_list_find_line(struct load_list *list, const char *error);
 
-/* The name of job `k` of `n`, which the caller frees. */
-char *load_list_job_name(const char *name, size_t k, size_t n);
+/* The name of the list's job, "NAME#1/1", which the caller frees. */
+char *load_list_job_name(const char *name);

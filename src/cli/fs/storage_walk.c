@@ -257,17 +257,6 @@ int storage_walk_unpersisted(struct storage_walk *w, const char *top)
 	return known_walk(w, top, "", &count);
 }
 
-bool storage_walk_supports(struct cli *cli, enum scan_what what,
-			   const char *effect)
-{
-	const struct client_scan no_mount = { 0, "", "", 1, what };
-
-	if (cli_call(cli, client_scan(&no_mount), NULL, NULL) != -EINVAL)
-		return true;
-	cli_warn(cli, "the leader is older than release 0.5.0, so %s", effect);
-	return false;
-}
-
 int storage_walk_check_right(struct cli *cli)
 {
 	const struct client_scan no_mount = { 0, "", "", 1, SCAN_SELF };
@@ -280,9 +269,5 @@ int storage_walk_check_right(struct cli *cli)
 		return err_wrap(&cli->err, rv,
 				"this command lists the storage regardless of "
 				"permissions, so it needs the right to mount");
-	if (rv == -EOPNOTSUPP)
-		return err_set(&cli->err, rv,
-			       "the leader is too old for snapshots: upgrade "
-			       "the masters");
 	return rv == -ENODEV ? 0 : rv;
 }

@@ -31,10 +31,6 @@ struct storage_walk {
 	char note[400];
 };
 
-/* If the leader is too old for `what`, warns with the `effect` of that. */
-bool storage_walk_supports(struct cli *cli, enum scan_what what,
-			   const char *effect);
-
 /* These leave the message of a failure in cli->err. */
 int storage_walk_check_right(struct cli *cli) MUST_CHECK;
 int storage_walk(struct storage_walk *w) MUST_CHECK;

@@ -53,17 +53,10 @@ static json_t *node_ask_cluster(const struct cli *cli,
 	return health;
 }
 
-/* A leader of 0.3.0 refuses clients the report, but not the call `leader`. */
-static json_t *node_explain_refusal(struct cli *own)
+static json_t *node_explain_failure(const struct cli *own, int code)
 {
-	const int rv =
-		cli_call_within(own, WAIT_MS, client_leader(), NULL, NULL);
-
-	if (rv != -EACCES)
-		return node_unknown_health(
-			rv ? own->err.msg
-			   : "the leader accepts this host, but its release "
-			     "reports no health to clients");
+	if (code != -EACCES)
+		return node_unknown_health(own->err.msg);
 	return json_pack(
 		"{s:s, s:[{s:s, s:o, s:s}]}", "verdict", "unknown", "reasons",
 		"fault", NODE_REFUSED, "text",
@@ -80,9 +73,11 @@ static json_t *node_ask_as(const struct cli *cli, const struct local_node *node,
 	json_t *health = NULL;
 
 	if (node_cluster_connect_as(&own, role)) {
-		cli_health_ask(&own, client_health(), NULL, NULL, &answer);
+		const int rv = cli_health_ask(&own, client_health(), NULL, NULL,
+					      &answer);
+
 		health = answer.health ? json_incref(answer.health)
-				       : node_explain_refusal(&own);
+				       : node_explain_failure(&own, rv);
 		cli_health_close(&answer);
 	}
 	cli_close(&own);

@@ -69,7 +69,6 @@ struct leases {
 	struct leases_options o;
 	uint64_t pid_space; /* of a program */
 	uint64_t until_ms;  /* when the lease expires */
-	bool unsupported;   /* the masters are too old for leases */
 	bool refused;       /* a rejected renewal has been logged */
 	bool late;          /* renew_reply.late of the last reply */
 
@@ -206,8 +205,6 @@ static uint64_t valid_ms(const struct leases *l, uint64_t key,
 	if (at_ms <= k->invalidated_ms || at_ms <= l->all.invalidated_ms ||
 	    l->closed)
 		return 0;
-	if (l->unsupported)
-		return ms_until(brief_ms, now);
 	if (stamp.position < lease->since || stamp.position < l->all.changed)
 		return 0;
 	if (stamp.position < lease->changed &&
@@ -254,7 +251,7 @@ uint64_t leases_issue_attr_ttl(struct leases *l, uint64_t key,
 	if (!ms || !l->o.kernel_ttl_ms)
 		return 0;
 	if (l->o.kernel_ttl_ms > LEASE_MS)
-		return l->unsupported ? ms : l->o.kernel_ttl_ms;
+		return l->o.kernel_ttl_ms;
 	if (ms > l->o.kernel_ttl_ms)
 		ms = l->o.kernel_ttl_ms;
 	raise_to(&l->all.ttl_until_ms, now + ms + SLACK_MS);
@@ -274,7 +271,7 @@ uint64_t leases_issue_ttl(struct leases *l, uint64_t key,
 
 bool leases_ttl_is_running(const struct leases *l, uint64_t key)
 {
-	return l->o.kernel_ttl_ms > LEASE_MS || l->unsupported ||
+	return l->o.kernel_ttl_ms > LEASE_MS ||
 	       now_ms(l) < l->keys[lease_slot(key)].ttl_until_ms;
 }
 
@@ -583,7 +580,7 @@ static void apply_reply(struct leases *l, const struct renew_reply *r)
 	l->late = r->late;
 	if (l->late)
 		l->o.relisted(l->o.owner, 0);
-	l->unsupported = l->refused = false;
+	l->refused = false;
 	acknowledge(l);
 }
 
@@ -720,7 +717,6 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 	if (!code) {
 		apply_reply(l, reply);
 	} else if (code != -ECANCELED) {
-		l->unsupported = code == -EOPNOTSUPP;
 		l->until_ms = 0;
 	}
 	mutex_unlock_optional(l->o.lock);
@@ -736,8 +732,7 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 		log_info("cannot get directory leases", "error=\"%s\"",
 			 call->err.msg);
 	l->refused = true;
-	loop_timer_start(l->loop, &l->retry_timer,
-			 l->unsupported ? LEASE_MS : RETRY_MS, on_retry);
+	loop_timer_start(l->loop, &l->retry_timer, RETRY_MS, on_retry);
 }
 
 struct leases *leases_new(struct loop *loop, const struct leases_options *o)

@@ -14,8 +14,7 @@
  * not been used for a short time, if its directory changes or the leader
  * recalls it.  The replies under it become invalid.
  *
- * If the masters are too old to support leases, a reply is valid for
- * `kernel_ttl_ms`. Call all functions on the client's loop.
+ * Call all functions on the client's loop.
  */
 #pragma once
 

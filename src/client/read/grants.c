@@ -456,7 +456,7 @@ static void on_open_answer(struct cluster_call *call, int code,
 	if (code && !call->heard && code != -ECANCELED)
 		code = 0;
 	if (code == ERR_NO_WORKER || code == ERR_WRONG_EPOCH ||
-	    code == ERR_NO_TICKET || code == -ESHUTDOWN || code == -EOPNOTSUPP)
+	    code == ERR_NO_TICKET || code == -ESHUTDOWN)
 		code = 0;
 	if (r && !code)
 		open->length = r->length;

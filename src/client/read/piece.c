@@ -300,15 +300,6 @@ static void use_hedge_data(struct read_piece *p)
 	piece_received(p, bytes);
 }
 
-/* A worker of release 0.2.0 needs a separate report. */
-static void end_opening(struct read_piece *p, const struct read_reply *reply)
-{
-	if (p->opens && !reply->opened)
-		client_opened(p->client, &(struct client_file){ .id = p->file },
-			      1);
-	p->opens = false;
-}
-
 static void on_primary_reply(struct cluster_call *call, int code,
 			     const void *reply)
 {
@@ -331,7 +322,7 @@ static void on_primary_reply(struct cluster_call *call, int code,
 		piece_end(p, code, &call->err);
 		return;
 	}
-	end_opening(p, reply);
+	p->opens = false;
 	if (!checksums_match(call, &((const struct read_reply *)reply)->sums)) {
 		p->checksum_failed = true;
 		piece_request(p);

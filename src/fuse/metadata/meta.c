@@ -368,25 +368,6 @@ void fs_readlink(fuse_req_t req, fuse_ino_t ino)
 	request_start(request_new(req, &ops, ino, NULL));
 }
 
-static void statfs_ask(struct request *r)
-{
-	request_call(r, client_report());
-}
-
-static uint64_t number(const struct report_reply *p, const char *name)
-{
-	const struct named_number *n;
-	size_t i;
-
-	for (i = 0; i < p->numbers.n; i++) {
-		n = &p->numbers.at[i];
-		if (n->name.len == strlen(name) &&
-		    memcmp(n->name.ptr, name, n->name.len) == 0)
-			return n->value;
-	}
-	return 0;
-}
-
 static void statfs_reply(struct request *r, const struct space_reply *s)
 {
 	struct statvfs *out = &r->modules->meta->statfs;
@@ -408,31 +389,6 @@ static void statfs_reply(struct request *r, const struct space_reply *s)
 	fuse_reply_statfs(r->req, out);
 }
 
-/* The disk that df(1) sees is the cache.  A full one is its normal state, and
- * makes way for what is read next: all of its room is available. */
-static void statfs_answer(struct request *r, const void *reply)
-{
-	const struct report_reply *p = reply;
-	struct space_reply s = { .inodes = number(p, "inodes") };
-	size_t i;
-
-	for (i = 0; i < p->workers.n; i++) {
-		if (!p->workers.at[i].live)
-			continue;
-		s.capacity += p->workers.at[i].capacity;
-		s.used += p->workers.at[i].used;
-	}
-	s.available = s.capacity;
-	statfs_reply(r, &s);
-}
-
-static const struct request_ops statfs_ops = {
-	"statfs",
-	statfs_ask,
-	statfs_answer,
-	NULL,
-};
-
 static void space_ask(struct request *r)
 {
 	request_call(r,
@@ -452,7 +408,9 @@ static void space_apply_quota(struct space_reply *s)
 		s->available = left;
 }
 
-/* On a writable mountpoint, the available space is what a writer can get. */
+/* The disk that df(1) sees is the cache.  A full cache makes way for what is
+ * read next, so all of it is available.  On a writable mountpoint, the
+ * available space is what a writer can get. */
 static void space_answer(struct request *r, const void *reply)
 {
 	struct space_reply s = *(const struct space_reply *)reply;
@@ -464,13 +422,10 @@ static void space_answer(struct request *r, const void *reply)
 	statfs_reply(r, &s);
 }
 
-/* A master of release 0.2.0 lacks the call, and the root may have
- * been removed. */
+/* The root may have been removed. */
 static void space_fail(struct request *r, int code)
 {
-	if (code == -EOPNOTSUPP)
-		request_start(request_new(r->req, &statfs_ops, 0, NULL));
-	else if ((code == -ENOENT || code == -ENOTDIR) && r->node)
+	if ((code == -ENOENT || code == -ENOTDIR) && r->node)
 		request_start(request_new(r->req, r->ops, 0, NULL));
 	else
 		fs_reply_error(r->req, 0, "statfs", code, &r->call.err);

@@ -104,8 +104,7 @@ static void take_removed(struct squash_check_state *c)
 	take_attr(c, &c->attr);
 }
 
-/* A file that was replaced or removed may still be open.  A master of release
- * 0.1.0 lacks the call, and commits nothing. */
+/* A file that was replaced or removed may still be open. */
 static void on_latest(struct cluster_call *call, int code, const void *reply)
 {
 	struct squash_check_state *c =
@@ -114,8 +113,7 @@ static void on_latest(struct cluster_call *call, int code, const void *reply)
 
 	if (!code)
 		take_attr(c, &p->attr);
-	else if ((code == -ESTALE || code == -ENOENT || code == ERR_CHANGED ||
-		  code == -EOPNOTSUPP) &&
+	else if ((code == -ESTALE || code == -ENOENT || code == ERR_CHANGED) &&
 		 view_known_node(c->view, c->subjects[c->known].node, &c->attr))
 		take_removed(c);
 	else

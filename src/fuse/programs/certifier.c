@@ -114,7 +114,7 @@ static bool certification_goes_on(struct certification *c, int code)
 		certification_end(c, -EAGAIN,
 				  "it gets no reply from the leader");
 	else if (code)
-		certification_end(c, code == -EOPNOTSUPP ? code : -EACCES,
+		certification_end(c, -EACCES,
 				  c->call.err.msg[0] ? c->call.err.msg
 						     : err_text(code));
 	else

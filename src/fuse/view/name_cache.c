@@ -62,7 +62,8 @@ struct known_name name_cache_put_lookup(struct fs_view *view, uint64_t dir,
 
 	for (size_t i = 0; p->change && i < p->next.n; i++) {
 		d = &p->next.at[i];
-		if (!S_ISDIR(d->attr.mode)) /* release 0.2.0 sends those too */
+		if (!S_ISDIR(
+			    d->attr.mode)) /* This lease does not cover them. */
 			names_put(&view->names, dir, d->name.ptr, d->name.len,
 				  &d->attr, k.stamp);
 	}

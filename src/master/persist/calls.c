@@ -367,7 +367,6 @@ static void on_executed(struct rpc_pending *pending, int code,
 {
 	struct persist_call *call =
 		container_of(pending, struct persist_call, pending);
-	static const struct carry_out_reply unstaged = { .staged = true };
 	static const struct persist_op_end kept = {
 		.result = PERSIST_OP_CONFLICT
 	};
@@ -384,20 +383,10 @@ static void on_executed(struct rpc_pending *pending, int code,
 		call_requeue(call);
 		return;
 	}
-	if (code == -EOPNOTSUPP && pending->answered && call->stages &&
-	    !call->checks_seen) {
-		r = &unstaged;
-		code = 0;
-	}
 	if (code == -EOPNOTSUPP && pending->answered) {
 		clear_ms = 0;
-		err_set(&err, -EPROTO,
-			"worker %" PRIu32 " is too old for %s: upgrade it",
-			call->executor->id,
-			call->checks_seen   ? "changes of directories and links"
-			: call->publishes   ? "staged uploads"
-			: call->needs_links ? LINKS_OPTION
-					    : "conditional writes");
+		err_set(&err, -EPROTO, "worker %" PRIu32 ": %s",
+			call->executor->id, pending->err.msg);
 	} else if (code) {
 		call_unanswered(call, code, &err);
 	} else {
@@ -436,6 +425,8 @@ static void on_executed(struct rpc_pending *pending, int code,
 	call_end(call);
 }
 
+/* Each later kind of condition has a call of its own, so that an older worker
+ * refuses it.  It would ignore an unknown field, and overwrite the object. */
 static const struct rpc_method *call_method(const struct persist_call *call,
 					    const struct carry_out_request *req)
 {

@@ -64,13 +64,11 @@ bool page_dirs_are_transient(const struct term *t)
 				    MEMORY_TRANSIENT_DIRECTORIES);
 }
 
-/* Those of release 0.2.0 lack the call. */
 static bool may_serve(const struct master *m, const struct journal_member *f,
 		      uint64_t index)
 {
 	return !f->self && f->votes && f->index + BEHIND_ENTRIES >= index &&
 	       peers_silent_ms(m->peers, f->id) < timeout_scaled(SILENT_MS) &&
-	       peers_records(m->peers, f->id) >= JOURNAL_upgrade &&
 	       *member_addresses(&m->roster, f);
 }
 

@@ -1,9 +1,8 @@
 /*
  * Makes the load dispatcher's calls to workers, and interprets their replies.
  *
- * A batch is one `load_files` call.  A worker of release 0.2.0 refuses that,
- * and then gets one `load` or `explain` call for each file.  Verifying also
- * uses `explain`, since reading the file takes far longer than the call.
+ * A batch is one `load_files` call.  Verifying uses one `explain` call for each
+ * file, since reading the file takes far longer than the call.
  */
 #include "master/workers/load_queue.h"
 
@@ -27,18 +26,6 @@ static struct known_worker *worker_of(const struct load_queue *q)
 static struct file_load *first_file(const struct load_call *call)
 {
 	return list_entry(call->parts.next, struct load_part, link)->file;
-}
-
-bool load_worker_is_old(const struct load_queue *q)
-{
-	const struct known_worker *k = q->worker->is_old ? worker_of(q) : NULL;
-
-	return k && k->life == q->worker->old_life;
-}
-
-bool load_can_batch(const struct load_queue *q, const struct file_load *file)
-{
-	return file->action != LOAD_VERIFY && !load_worker_is_old(q);
 }
 
 int load_describe(struct load_dispatcher *d, const struct file_load *file,
@@ -101,16 +88,9 @@ static void on_batch_loaded(struct rpc_pending *pending, int code,
 {
 	struct load_call *call =
 		container_of(pending, struct load_call, pending);
-	const struct known_worker *k = worker_of(call->queue);
 	const struct load_files_reply *r = reply;
 	struct part_result results[LOAD_BATCH];
 
-	if (code == -EOPNOTSUPP && k) {
-		call->queue->worker->is_old = true;
-		call->queue->worker->old_life = k->life;
-		load_call_requeue(call);
-		return;
-	}
 	if (code) {
 		load_call_fail(call, code, pending->err.msg);
 		return;
@@ -136,21 +116,6 @@ static void on_batch_loaded(struct rpc_pending *pending, int code,
 		};
 	}
 	load_call_finish(call, results);
-}
-
-static void on_one_loaded(struct rpc_pending *pending, int code,
-			  const void *reply)
-{
-	struct load_call *call =
-		container_of(pending, struct load_call, pending);
-	const struct load_reply *r = reply;
-
-	if (code)
-		load_call_fail(call, code, pending->err.msg);
-	else
-		load_call_finish(call,
-				 &(struct part_result){ .complete = r->complete,
-							.full = r->full });
 }
 
 static bool should_have_block(const struct load_call *call,
@@ -228,27 +193,6 @@ static void send_batch(struct load_call *call, struct rpc_client *client)
 		 on_batch_loaded);
 }
 
-/* `load` cannot name the holders.  If there are any, the worker must ask for
- * the file's info. */
-static void send_load(struct load_call *call, struct rpc_client *client)
-{
-	struct load_stream *s = call->queue->stream;
-	const struct load_item *item = s->dispatcher->scratch->items;
-	struct load_request req = {
-		.id = item->file.id,
-		.epoch = call->epoch,
-		.copies = item->copies,
-		.job = s->job,
-		.bandwidth = s->bandwidth,
-	};
-
-	if (!item->holders.n)
-		req.file = item->file;
-	load_stream_targets(s, &req.workers);
-	rpc_call(client, RPC_WORKER_METHOD(load), &call->pending, &req,
-		 on_one_loaded);
-}
-
 void load_call_send(struct load_call *call)
 {
 	const struct workers *w = dispatcher_of(call)->workers;
@@ -256,7 +200,7 @@ void load_call_send(struct load_call *call)
 	struct rpc_client *client = peer_rpc(&worker_of(call->queue)->peer);
 	const struct explain_request explain = {
 		.id = file->id,
-		.verify = file->action == LOAD_VERIFY,
+		.verify = true,
 	};
 
 	call->epoch = w->epoch;
@@ -264,10 +208,8 @@ void load_call_send(struct load_call *call)
 	if (file->action ==
 	    LOAD_CHECK) /* the others take as long as the data */
 		call->pending.deadline_ms = loop_now_ms(w->o.loop) + CHECK_MS;
-	if (load_can_batch(call->queue, file))
+	if (file->action != LOAD_VERIFY)
 		send_batch(call, client);
-	else if (file->action == LOAD_FETCH)
-		send_load(call, client);
 	else
 		rpc_call(client, RPC_WORKER_METHOD(explain), &call->pending,
 			 &explain, on_explained);

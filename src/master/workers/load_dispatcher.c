@@ -167,14 +167,9 @@ static unsigned room_in(unsigned limit, unsigned used)
 	return used < limit ? limit - used : 0;
 }
 
-static unsigned worker_window(const struct load_queue *q)
-{
-	return load_worker_is_old(q) ? LOAD_WINDOW_OLD : LOAD_WINDOW;
-}
-
 static unsigned queue_window(const struct load_queue *q)
 {
-	return (unsigned)at_least_one(worker_window(q) / q->worker->n_queues);
+	return (unsigned)at_least_one(LOAD_WINDOW / q->worker->n_queues);
 }
 
 /* Otherwise each small call would be replaced by another small one for ever. */
@@ -182,7 +177,7 @@ static bool queue_awaits_room(const struct load_queue *q)
 {
 	const unsigned window = queue_window(q);
 
-	return !is_cancelled(q->stream) && !load_worker_is_old(q) &&
+	return !is_cancelled(q->stream) &&
 	       room_in(window, q->requests) <
 		       least(LOAD_BATCH, window / WINDOW_CALLS);
 }
@@ -383,7 +378,7 @@ static struct allowance queue_allowance(const struct load_queue *q)
 	unsigned share = queue_window(q);
 	struct allowance a = {
 		.requests = (unsigned)least(room_in(share, q->requests),
-					    worker_window(q) / WINDOW_CALLS),
+					    LOAD_WINDOW / WINDOW_CALLS),
 		.storage_requests = UINT_MAX,
 		.requests_per_file = LOAD_REQUESTS_PER_FILE,
 		.bytes = BATCH_BYTES,
@@ -455,7 +450,7 @@ static int call_fill(struct load_call *call, const struct allowance *a)
 		bytes += load_fetches(file) ? load_bytes(file) : 0;
 		if (first &&
 		    (bytes > a->bytes || file->action != first->action ||
-		     !load_can_batch(q, file)))
+		     file->action == LOAD_VERIFY))
 			break;
 		rv = part_prepare(q, part, call->n_parts, &needs_storage);
 		if (rv)
@@ -598,20 +593,6 @@ static unsigned call_end(struct load_call *call)
 	}
 	call_free(call);
 	return work;
-}
-
-void load_call_requeue(struct load_call *call)
-{
-	struct load_queue *q = call->queue;
-
-	while (!list_empty(&call->parts)) {
-		struct list *last = call->parts.prev;
-
-		list_remove(last);
-		list_push_front(&q->parts, last);
-	}
-	queue_set_length(q, q->n_parts + call->n_parts);
-	call_free(call);
 }
 
 /* One loop iteration. */

@@ -23,9 +23,8 @@
 #include "master/workers/workers.h"
 
 #define LOAD_WINDOW       1024
-#define LOAD_WINDOW_OLD   256 /* for a worker without `load_files` */
-#define LOAD_BATCH        32  /* files per call */
-#define LOAD_REPLICAS_MAX 16  /* the limit of placement_order() */
+#define LOAD_BATCH        32 /* files per call */
+#define LOAD_REPLICAS_MAX 16 /* the limit of placement_order() */
 
 struct load_dispatcher {
 	uint64_t submitted; /* files, since the term began */

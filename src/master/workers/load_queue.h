@@ -17,9 +17,7 @@ struct load_part {
 
 struct load_worker {
 	unsigned n_queues;
-	bool is_old;       /* it has refused `load_files`, */
-	uint64_t old_life; /* in this run of its process */
-	uint64_t mark;     /* see struct load_scratch */
+	uint64_t mark; /* see struct load_scratch */
 };
 
 struct load_storage {
@@ -96,14 +94,9 @@ struct worker_set load_stream_targets(struct load_stream *s,
  * for each of its parts. */
 void load_call_finish(struct load_call *call,
 		      const struct part_result *results);
-/* Frees a call that the worker does not know, and queues its parts again. */
-void load_call_requeue(struct load_call *call);
 
 /* load_calls.c */
 
-/* Whether the file can share a call with others on the queue's worker. */
-bool load_can_batch(const struct load_queue *q, const struct file_load *file);
-bool load_worker_is_old(const struct load_queue *q);
 /* Describes the file in the scratch item `index`.  Sets *needs_storage unless
  * the worker will get all of it from a cache. */
 int load_describe(struct load_dispatcher *d, const struct file_load *file,

@@ -122,8 +122,7 @@ static void on_updated(struct rpc_pending *p, int code,
 {
 	struct worker_updates *w =
 		container_of(p, struct worker_updates, pending);
-	/* -EOPNOTSUPP: an older release */
-	const bool failed = code && code != -EOPNOTSUPP;
+	const bool failed = code != 0;
 
 	for (size_t i = 0; failed && i < w->n_sent; i++)
 		slot_set_add(&w->queued, (uint32_t)w->sent[i]);

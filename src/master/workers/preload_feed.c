@@ -8,7 +8,7 @@
  * Pieces are submitted in *rounds*, each a range of the walk, so that a call to
  * a worker carries many.  Small files go to preload_lists.h.  The load
  * dispatcher takes the pieces of large files.  It takes all pieces if the mount
- * limits its requests, or if a worker runs an older release.
+ * limits its requests.
  */
 
 #include <errno.h>
@@ -228,7 +228,6 @@ static void on_files_done(struct preload_lists *s,
 	struct preload *l = container_of(s, struct preload, lists);
 	struct preload_files_reply counts = o->counts;
 
-	l->has_old_worker |= o->code == -EOPNOTSUPP;
 	if (!o->may_have_fetched) {
 		l->spent -= o->bytes - least(o->bytes, counts.bytes);
 		l->spent_requests -=

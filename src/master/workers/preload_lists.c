@@ -139,7 +139,7 @@ static void on_list_loaded(struct rpc_pending *pending, int code,
 		peer_unreached(&k->peer, pending, code);
 	if (!code && !reply_is_valid(call, reply))
 		o.code = ERR_BAD_MESSAGE;
-	o.may_have_fetched = o.code && o.code != -EOPNOTSUPP;
+	o.may_have_fetched = o.code != 0;
 	if (!o.code)
 		o.counts = *(const struct preload_files_reply *)reply;
 	if (!o.code && !call->is_cancelled)

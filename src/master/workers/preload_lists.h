@@ -23,7 +23,7 @@
 struct preload_outcome {
 	uint64_t files, bytes; /* as they were added */
 	/* Of the whole call.  -ECANCELED: preload_lists_cancel() was called, or
-	 * the worker was lost.  -EOPNOTSUPP: it runs an older release. */
+	 * the worker was lost. */
 	int code;
 	bool may_have_fetched;             /* although there is an error */
 	struct preload_files_reply counts; /* zeros after an error */

@@ -46,8 +46,7 @@ struct preload {
 
 	struct load_stream stream;
 	struct preload_lists lists;
-	uint64_t listed_max; /* the longest file for `lists`, or 0 */
-	bool has_old_worker;
+	uint64_t listed_max;     /* the longest file for `lists`, or 0 */
 	bool is_in_round;        /* The lists are sent when it ends. */
 	uint64_t round_due_ms;   /* when the next one may begin in any case */
 	struct file_load next;   /* the next piece, unless it is past the end */

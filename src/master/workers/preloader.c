@@ -345,8 +345,7 @@ static bool preload_step(struct preload *l, const struct own_options *options)
 
 	if (l->state == PRELOAD_ENDED)
 		return false;
-	if (l->listed_max &&
-	    (l->has_old_worker || options->background_requests)) {
+	if (l->listed_max && options->background_requests) {
 		l->listed_max = 0;
 		preload_pause(l,
 			      "preload paused, to continue with single files");

@@ -47,7 +47,7 @@ static void root_check_end(struct root_check *c, int code,
 	free(c);
 }
 
-/* A leader that fails the call is of release 0.3.0, or has no root either. */
+/* A leader that fails the call has no root either. */
 static void on_leaders_root(struct cluster_call *call, int code,
 			    const void *reply)
 {

@@ -7,7 +7,6 @@
  */
 #include "worker/fetch/announcer.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -18,7 +17,7 @@ static void on_send(struct timer *t);
 
 static void schedule_call(struct announcer *a)
 {
-	if ((a->n_queued || a->incomplete) && !a->calling && !a->unsupported &&
+	if ((a->n_queued || a->incomplete) && !a->calling &&
 	    !a->env->stopping && list_empty(&a->send.link))
 		loop_timer_start(a->env->loop, &a->send, 0, on_send);
 }
@@ -29,7 +28,6 @@ static void on_announced(struct cluster_call *call, int code,
 	struct announcer *a = container_of(call, struct announcer, call);
 
 	a->calling = false;
-	a->unsupported = code == -EOPNOTSUPP && !a->incomplete;
 	if (code)
 		a->incomplete = true;
 	else
@@ -62,8 +60,7 @@ void announcer_note(struct announcer *a, uint64_t file)
 		&a->recent[(file * UINT64_C(0x9e3779b97f4a7c15) >> 40) %
 			   ANNOUNCER_RECENT];
 
-	if (a->unsupported ||
-	    (recent->file == file && now_ms < recent->until_ms) ||
+	if ((recent->file == file && now_ms < recent->until_ms) ||
 	    env_is_home(a->env, (struct block_id){ .file = file }, 0))
 		return;
 	if (a->n_queued == QUEUED_MAX) {
@@ -82,7 +79,6 @@ void announcer_note(struct announcer *a, uint64_t file)
 
 void announcer_registered(struct announcer *a)
 {
-	a->unsupported = false;
 	a->incomplete = true;
 	schedule_call(a);
 }

@@ -23,7 +23,6 @@ struct announcer {
 	size_t n_queued, capacity;
 	bool incomplete; /* The leader may have missed an announcement. */
 	bool calling;
-	bool unsupported; /* The leader runs an older release. */
 	struct timer send;
 	struct cluster_call call;
 };

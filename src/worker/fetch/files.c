@@ -356,7 +356,7 @@ static void lookups_start(struct lookup_queue *q)
 }
 
 /* A file that the reply leaves out gets a call of its own.  It may be an old
- * version, or the master may be of release 0.2.0. */
+ * version. */
 static void lookup_answer_others(const struct file_lookup *l,
 				 const struct file_reply *r)
 {

@@ -76,7 +76,7 @@ void mount_report_answered(struct mount_report *r, struct worker_env *env,
 		mount_counts_resend(&env->mount_counts);
 		return;
 	}
-	/* A leader of release 0.3.0 does not answer.  The next one is asked. */
+	/* After a registration the report begins anew. */
 	if (reply->register_again || reply->file_mounts.n != r->n_asked) {
 		mount_report_close(r);
 		return;

@@ -34,8 +34,7 @@
  * reads. */
 #define LINGER_MS(workers) least(UINT64_C(5) * (workers), 1000)
 
-#define FAILED_PAUSE_MS      1000
-#define UNSUPPORTED_PAUSE_MS 60000 /* The leader runs an older release. */
+#define FAILED_PAUSE_MS 1000
 
 /* The lowest bits of a tag. */
 enum { TAG_PRELOADED = 1, TAG_READ = 2, TAG_STEP = 4 };
@@ -86,10 +85,8 @@ static void on_sent(struct cluster_call *call, int code, const void *reply)
 
 	loads->first_reads.calling = false;
 	loads->first_reads.next_call_ms =
-		loop_now_ms(loads->loop) + (!code ? r->pause_ms
-					    : code == -EOPNOTSUPP
-						    ? UNSUPPORTED_PAUSE_MS
-						    : FAILED_PAUSE_MS);
+		loop_now_ms(loads->loop) +
+		(code ? FAILED_PAUSE_MS : r->pause_ms);
 	schedule_call(loads);
 }
 

@@ -110,8 +110,8 @@ static void on_described(struct cluster_call *call, int code, const void *reply)
 		open_end(o, LOCAL_REPLICA_COPYING);
 		return;
 	}
-	/* A policy, a quota or the home's release will not change soon. */
-	if (!code || code == -EOPNOTSUPP)
+	/* A policy or a quota will not change soon. */
+	if (!code)
 		sightings_defer(&replicas->sightings, o->file);
 	if (code == -ETIMEDOUT)
 		replicas->ask_from_ms = loop_now_ms(replicas->loop) + PAUSE_MS;

@@ -132,8 +132,6 @@ static void on_checked(struct cluster_call *call, int code, const void *reply)
 	for (size_t i = 0; i < q->n; i++) {
 		if (!code && i < r->rules.n)
 			check_apply(c, q->files[i], &r->rules.at[i]);
-		else if (code == -EOPNOTSUPP)
-			c->dropped += replica_drop(c->replicas, q->files[i]);
 		else
 			c->replicas->check_due = true;
 	}
@@ -250,9 +248,7 @@ void replicas_heartbeat(struct replicas *replicas, uint64_t revocations)
 {
 	const uint64_t now_ms = loop_now_ms(replicas->loop);
 
-	/* A leader of release 0.2.0 does not count them. */
-	replicas->check_due |=
-		!revocations || revocations != replicas->revocations;
+	replicas->check_due |= revocations != replicas->revocations;
 	replicas->revocations = revocations;
 	if (!replicas->check_due || replicas->background ||
 	    now_ms < replicas->check_from_ms || replicas->env->stopping)

@@ -177,7 +177,7 @@ def mixed(cluster, workdir):
 
 
 def add_the_missing_worker(cluster):
-    wait_for("the old worker is reported", lambda: "is too old for changes"
+    wait_for("the old worker is reported", lambda: "runs an older release"
              in cluster.admin("report").stdout)
     cluster.worker_node("new")
 

@@ -120,20 +120,6 @@ static void a_buffer_is_taken_when_bytes_arrive(void **state ATTR_UNUSED)
 	assert_int_equal(f.buffers, 1);
 }
 
-/* The fake workers ignore `opens`, like those of release 0.2.0. */
-static void an_old_worker_is_told_of_an_open_once(void **state ATTR_UNUSED)
-{
-	f.read = (struct client_read){ .id = 5,
-				       .length = UINT64_MAX,
-				       .buf = f.buf,
-				       .len = 3 * FAKE_BLOCK,
-				       .opens = true };
-	client_read(f.fake.client, &f.read, on_read);
-	fake_run(&f.fake, 2000);
-	assert_int_equal(f.n, 3 * FAKE_BLOCK);
-	assert_int_equal(f.fake.worker[0].opened_again, 1);
-}
-
 static void a_long_read_is_cut_at_blocks(void **state ATTR_UNUSED)
 {
 	f.fake.n_workers = 3;
@@ -739,7 +725,6 @@ static void what_a_copy_lacks_is_read_at_home(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(what_a_copy_lacks_is_read_at_home),
 	  TEST_WITH(bytes_come_from_a_worker),
 	  TEST_WITH(a_buffer_is_taken_when_bytes_arrive),
-	  TEST_WITH(an_old_worker_is_told_of_an_open_once),
 	  TEST_WITH(a_long_read_is_cut_at_blocks),
 	  TEST_WITH(it_is_short_only_at_the_end),
 	  TEST_WITH(what_lies_beyond_a_known_length_is_not_asked_for),

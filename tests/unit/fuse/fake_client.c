@@ -19,6 +19,7 @@
 struct client {
 	struct loop *loop;
 	int granted, broken;
+	bool has_session;
 };
 
 bool fake_replaced;
@@ -178,21 +179,15 @@ static void answer(struct cluster_call *call, struct fake *f)
 	struct getattr_reply g = { 0 };
 	static const uint32_t holders[] = { 9 };
 	struct stat_reply s = { 0 };
-	struct report_reply rep = { 0 };
 	struct file_reply file = { 0 };
 	const struct mount_info infos[] = {
 		{ .id = 3, .path = { "/mnt/one", 8 } },
 		{ .id = 7, .path = { "/mnt/two", 8 } },
 	};
 	const struct mounts_reply mounts = { .mounts = { infos, 2 } };
-	const struct worker_info workers[] = {
-		{ .capacity = 100 << 20, .used = 30 << 20, .live = true },
-		{ .capacity = 7 << 20, .used = 1 << 20 },
-	};
-
-	static const struct named_number numbers[] = {
-		{ { "inodes", 6 }, 1234 },
-	};
+	const struct space_reply space = { .capacity = 100 << 20,
+					   .used = 30 << 20,
+					   .inodes = 1234 };
 
 	switch (f->method->number) {
 	case MASTER_CALL_lookup:
@@ -231,18 +226,13 @@ static void answer(struct cluster_call *call, struct fake *f)
 		call->done(call, f->id == FAKE_SUB ? -EISDIR : 0, &file);
 		break;
 	case MASTER_CALL_space:
-	case MASTER_CALL_renew: /* as a master of 0.1.0 */
-		call->done(call, -EOPNOTSUPP, NULL);
+		call->done(call, 0, &space);
+		break;
+	case MASTER_CALL_renew: /* No reply has a lease, so each lasts a TTL. */
+		call->done(call, 0, &(struct renew_reply){ 0 });
 		break;
 	case MASTER_CALL_mounts:
 		call->done(call, 0, &mounts);
-		break;
-	case MASTER_CALL_report:
-		rep.workers.at = workers;
-		rep.workers.n = ARRAY_SIZE(workers);
-		rep.numbers.at = numbers;
-		rep.numbers.n = ARRAY_SIZE(numbers);
-		call->done(call, 0, &rep);
 		break;
 	default:
 		abort();
@@ -319,6 +309,7 @@ void client_run(struct client *c, struct cluster_call *call,
 		struct client_operation operation, cluster_done_fn done)
 {
 	struct fake *f = fake_new(c, call);
+	uint64_t held_ms = 0;
 
 	call->request = (void *)f; /* its private part is ours here */
 	call->done = done;
@@ -344,8 +335,12 @@ void client_run(struct client *c, struct cluster_call *call,
 	} else if (f->method->number == MASTER_CALL_stat) {
 		f->text = mem_strn(operation.request.stat.path.ptr,
 				   operation.request.stat.path.len);
+	} else if (f->method->number == MASTER_CALL_renew) {
+		if (c->has_session && !operation.request.renew.leave_ms)
+			held_ms = LEASE_MS / 10;
+		c->has_session = true;
 	}
-	loop_timer_start(c->loop, &f->timer, 0, on_call);
+	loop_timer_start(c->loop, &f->timer, held_ms, on_call);
 }
 
 uint64_t client_in_use_ms(const struct client *c ATTR_UNUSED)

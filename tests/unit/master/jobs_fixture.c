@@ -38,23 +38,6 @@ static struct load_result load_one(struct fake_worker *w, uint64_t id,
 	return r;
 }
 
-static void serve_load(void *role, struct rpc_call *call, const void *request)
-{
-	const struct load_request *req = request;
-	struct fake_worker *w = role;
-	const struct load_result r = load_one(w, req->id, &req->file);
-
-	if (r.error) {
-		rpc_fail(call, -(int)r.error, "as told");
-	} else if (w->hold) {
-		w->held[w->n_held++] = call;
-		if (w->n_held > w->most_held)
-			w->most_held = w->n_held;
-	} else {
-		rpc_reply(call, &(struct load_reply){ .complete = r.complete });
-	}
-}
-
 static void serve_load_files(void *role, struct rpc_call *call,
 			     const void *request)
 {
@@ -62,10 +45,6 @@ static void serve_load_files(void *role, struct rpc_call *call,
 	struct load_result results[LOAD_BATCH] = { 0 };
 	struct fake_worker *w = role;
 
-	if (w->is_old || w->hold) {
-		rpc_fail(call, -EOPNOTSUPP, "no such call");
-		return;
-	}
 	for (size_t i = 0; i < req->files.n; i++) {
 		const struct file_info *file = &req->files.at[i].file;
 
@@ -75,8 +54,33 @@ static void serve_load_files(void *role, struct rpc_call *call,
 		else
 			results[i] = load_one(w, file->id, file);
 	}
+	if (req->files.at[0].check ? w->hold_checks : w->hold) {
+		w->files_of[w->n_held] = (unsigned)req->files.n;
+		w->held[w->n_held++] = call;
+		return;
+	}
 	rpc_reply(call, &(struct load_files_reply){
 				.results = { results, req->files.n } });
+}
+
+unsigned held_files(const struct fake_worker *w)
+{
+	unsigned files = 0;
+
+	for (unsigned i = 0; i < w->n_held; i++)
+		files += w->files_of[i];
+	return files;
+}
+
+void answer_held(struct fake_worker *w)
+{
+	const unsigned n = w->files_of[--w->n_held];
+	struct load_result results[LOAD_BATCH];
+
+	for (unsigned i = 0; i < n; i++)
+		results[i] = (struct load_result){ .complete = true };
+	rpc_reply(w->held[w->n_held],
+		  &(struct load_files_reply){ .results = { results, n } });
 }
 
 static void serve_drop(void *role, struct rpc_call *call, const void *request)
@@ -122,10 +126,6 @@ static void serve_explain(void *role, struct rpc_call *call,
 	const struct explain_request *req = request;
 	struct fake_worker *w = role;
 
-	if (w->hold_checks) {
-		w->held[w->n_held++] = call;
-		return;
-	}
 	w->verified += req->verify;
 	if (req->verify && w->damaged > 0) {
 		w->damaged--;
@@ -173,7 +173,6 @@ static void serve_draft_use(void *role, struct rpc_call *call,
 static const rpc_handler handlers[] = {
 	[WORKER_CALL_draft_write] = serve_draft_write,
 	[WORKER_CALL_draft_use] = serve_draft_use,
-	[WORKER_CALL_load] = serve_load,
 	[WORKER_CALL_load_files] = serve_load_files,
 	[WORKER_CALL_drop] = serve_drop,
 	[WORKER_CALL_explain] = serve_explain,

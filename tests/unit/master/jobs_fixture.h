@@ -41,14 +41,13 @@ struct fake_worker {
 	int parts;   /* loads that shall be of a part only */
 	int damaged; /* files that prove to be, when read again */
 	uint64_t verified;
-	bool incomplete;  /* explain says so */
-	bool hold;        /* loads are not answered, and `is_old` is implied */
-	bool hold_checks; /* nor are calls of explain */
-	bool is_old;      /* it refuses load_files, so each file is one call */
+	bool incomplete;    /* explain says so */
+	bool hold;          /* calls that load are not answered */
+	bool hold_checks;   /* nor are those that check */
 	unsigned with_info; /* So many loads said what the file is. */
-	struct rpc_call *held[2 * LOAD_WINDOW_OLD];
+	struct rpc_call *held[2 * LOAD_WINDOW];
 	unsigned n_held;
-	unsigned most_held;
+	unsigned files_of[2 * LOAD_WINDOW]; /* of each held `load_files` */
 	/* Drafts fail and are held as loads are.  So many were sealed, and
 	 * were said to be open or closed. */
 	unsigned drafts, kept_open, closed;
@@ -84,6 +83,11 @@ void begin(struct rpc_pending *p);
 int await(void);
 /* For what a call is answered with: counts it and keeps its code. */
 void on_any(struct rpc_pending *p, int code, const void *reply);
+
+/* The files of all held calls. */
+unsigned held_files(const struct fake_worker *w);
+/* Answers the newest held `load_files`: all its files are complete. */
+void answer_held(struct fake_worker *w);
 
 int register_as(struct rpc_client *client, const char *address, int number);
 void worker_register(int n);

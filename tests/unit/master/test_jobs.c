@@ -274,37 +274,48 @@ static void a_directory_that_cannot_be_listed_is_left_out(
 	assert_non_null(strstr(f.error, "File name too long"));
 }
 
+/* The bucket then has more files than a worker gets at a time. */
+#define MANY (FILES + LOAD_WINDOW)
+
+static void put_many(void)
+{
+	char name[32];
+
+	for (unsigned i = FILES; i < MANY; i++) {
+		snprintf(name, sizeof(name), "many/%u", i);
+		fake_ufs_put(f.bucket, name, 10);
+	}
+}
+
 static void a_bounded_number_is_loaded_at_a_time(void **state ATTR_UNUSED)
 {
-	const struct load_reply reply = { .complete = true };
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
 
+	put_many();
 	worker_register(0);
 	w->hold = true;
 	job = submit("load", "/data", false);
 	sim_run(f.loop, SECOND_MS);
-	assert_int_equal(w->n_held, LOAD_WINDOW_OLD);
-	assert_int_equal(w->with_info, LOAD_WINDOW_OLD);
+	assert_int_equal(held_files(w), LOAD_WINDOW);
+	assert_int_equal(w->with_info, LOAD_WINDOW);
 	look_at(job);
 	assert_string_equal(f.state, "running");
-	assert_int_equal(f.files, FILES);
+	assert_int_equal(f.files, MANY);
 	assert_int_equal(f.done, 0);
 	w->hold = false;
 	while (w->n_held)
-		rpc_reply(w->held[--w->n_held], &reply);
+		answer_held(w);
 	wait_for(job);
-	assert_int_equal(f.done, FILES);
-	assert_int_equal(w->most_held, LOAD_WINDOW_OLD);
+	assert_int_equal(f.done, MANY);
 }
 
-/* As a list of a million paths makes two hundred. */
 static void jobs_share_what_is_loaded_at_a_time(void **state ATTR_UNUSED)
 {
-	const struct load_reply reply = { .complete = true };
 	struct fake_worker *w = &f.workers[0];
 	uint64_t jobs[2], small;
 
+	put_many();
 	worker_register(0);
 	w->hold = true;
 	jobs[0] = submit("load", "/data", false);
@@ -312,18 +323,18 @@ static void jobs_share_what_is_loaded_at_a_time(void **state ATTR_UNUSED)
 	jobs[1] = submit("load", "/data", false);
 	small = submit("load", "/data/1/1/f", false);
 	sim_run(f.loop, SECOND_MS);
-	assert_in_range(w->n_held, LOAD_WINDOW_OLD + 2,
-			LOAD_WINDOW_OLD * 3 / 2 + 1);
+	assert_in_range(held_files(w), LOAD_WINDOW + 2,
+			LOAD_WINDOW * 3 / 2 + 1);
 	w->hold = false;
-	rpc_reply(w->held[--w->n_held], &reply); /* that of the small one */
+	answer_held(w); /* that of the small one */
 	wait_for(small);
 	assert_int_equal(f.done, 1);
 	while (w->n_held)
-		rpc_reply(w->held[--w->n_held], &reply);
+		answer_held(w);
 	wait_for(jobs[0]);
-	assert_int_equal(f.done, FILES);
+	assert_int_equal(f.done, MANY);
 	wait_for(jobs[1]);
-	assert_int_equal(f.done, FILES);
+	assert_int_equal(f.done, MANY);
 }
 
 static void of_empty_files_nothing_is_asked(void **state ATTR_UNUSED)
@@ -358,20 +369,20 @@ static int cancel(uint64_t job)
 static void a_cancelled_job_ends_when_nothing_is_under_way(
 	void **state ATTR_UNUSED)
 {
-	const struct load_reply reply = { .complete = true };
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
 
+	put_many();
 	worker_register(0);
 	w->hold = true;
 	job = submit("load", "/data", false);
 	sim_run(f.loop, SECOND_MS);
 	assert_int_equal(cancel(job), 0);
 	while (w->n_held)
-		rpc_reply(w->held[--w->n_held], &reply);
+		answer_held(w);
 	wait_for(job);
 	assert_string_equal(f.state, "cancelled");
-	assert_int_equal(w->loads, LOAD_WINDOW_OLD);
+	assert_int_equal(w->loads, LOAD_WINDOW);
 }
 
 static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
@@ -379,6 +390,7 @@ static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
 
+	put_many();
 	worker_register(0);
 	w->hold = true;
 	job = submit("load", "/data", false);
@@ -396,7 +408,7 @@ static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
 	assert_int_equal(cancel(job), 0);
 	assert_int_equal(cancel(job), -ENOENT);
 	sim_run(f.loop, SECOND_MS);
-	assert_int_equal(w->loads, LOAD_WINDOW_OLD);
+	assert_int_equal(w->loads, LOAD_WINDOW);
 }
 
 static void a_job_goes_on_after_the_master_has_crashed(void **state ATTR_UNUSED)

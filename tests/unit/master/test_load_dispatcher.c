@@ -29,7 +29,6 @@ static struct node {
 	} held[LOAD_WINDOW];
 	unsigned n_held, requests;
 	unsigned calls, files;
-	bool is_old;     /* It lacks `preload_files`. */
 	unsigned begins; /* the most files of one such call, unless it is 0 */
 	unsigned lanes, lists; /* of those calls */
 } nodes[NODES];
@@ -102,10 +101,6 @@ static void serve_preload_files(void *role, struct rpc_call *call,
 					       : req->files.n,
 				     true };
 
-	if (n->is_old) {
-		rpc_fail_err(call, -EOPNOTSUPP, NULL);
-		return;
-	}
 	assert_in_range(req->files.n, 1, PRELOAD_FILES_MAX);
 	assert_true(req->begin_ms > 0);
 	for (size_t i = 0; i < c.files; i++) {
@@ -331,29 +326,18 @@ static void a_preload_follows_the_reads(void **state ATTR_UNUSED)
 	assert_int_equal(requests_in_flight(), 4);
 }
 
-static void preload_beside_a_full_worker(bool is_old)
+static void a_full_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
 {
 	put_files(1009, 1000);
 	add_node(true);
 	add_node(false);
 	nodes[1].refuses = true;
-	nodes[0].is_old = nodes[1].is_old = is_old;
 	wait_for(submit("loadMetadata", "/data/set", true));
 	report_misses(0, 64);
 	nodes->holds = false;
 	release(nodes);
 	tick();
 	assert_int_equal(nodes[0].files + nodes[1].files, 1009);
-}
-
-static void a_full_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
-{
-	preload_beside_a_full_worker(false);
-}
-
-static void nor_does_a_full_older_worker(void **state ATTR_UNUSED)
-{
-	preload_beside_a_full_worker(true);
 }
 
 /* Each report pays for only nine files, which have as many homes. */
@@ -411,17 +395,6 @@ static void unbegun_files_wait_for_further_reads(void **state ATTR_UNUSED)
 	report_misses(120, 1);
 	tick();
 	assert_int_equal(nodes->files, 1009);
-}
-
-static void a_preload_includes_older_workers(void **state ATTR_UNUSED)
-{
-	put_files(1009, 1000);
-	add_node(false);
-	nodes->is_old = true;
-	wait_for(submit("loadMetadata", "/data/set", true));
-	report_misses(0, 64);
-	tick();
-	assert_int_equal(nodes->files, 9 * 64);
 }
 
 static void a_new_limit_takes_back_the_lists(void **state ATTR_UNUSED)
@@ -702,11 +675,9 @@ TEST_MAIN(TEST_NODES(requests_grow_with_the_workers),
 	  TEST_NODES(a_new_worker_gets_its_share_of_the_queues),
 	  TEST_NODES(a_preload_follows_the_reads),
 	  TEST_NODES(a_full_worker_does_not_end_a_preload),
-	  TEST_NODES(nor_does_a_full_older_worker),
 	  TEST_NODES(a_preload_calls_a_worker_for_many_files),
 	  TEST_NODES(a_preload_keeps_few_files_in_flight),
 	  TEST_NODES(unbegun_files_wait_for_further_reads),
-	  TEST_NODES(a_preload_includes_older_workers),
 	  TEST_NODES(a_new_limit_takes_back_the_lists),
 	  TEST_NODES(a_few_large_files_do_not_slow_a_list),
 	  TEST_NODES(a_lost_worker_does_not_end_a_preload),

@@ -5,7 +5,8 @@
 #include <errno.h>
 #include <stdio.h>
 
-#define SET 700 /* files; the walk waits among them while calls are held */
+/* The walk waits among this many files while calls are held. */
+#define SET (3 * LOAD_WINDOW)
 
 static int setup_writable(void **state)
 {
@@ -72,15 +73,10 @@ static uint64_t start_load(void)
 	uint64_t job;
 
 	worker_register(0);
-	/* The leader learns that the worker is old, and has the small window.
-	 */
-	f.workers[0].is_old = true;
-	wait_for(submit("load", "/data/1/1/f", false));
-	map_remove(&f.workers[0].has, stat_path("/data/1/1/f", false));
 	f.workers[0].hold = true;
 	job = submit("load", "/data/set", false);
 	sim_run(f.loop, SECOND_MS);
-	assert_int_equal(f.workers[0].n_held, LOAD_WINDOW_OLD);
+	assert_int_equal(held_files(f.workers), LOAD_WINDOW);
 	return job;
 }
 
@@ -125,7 +121,7 @@ static void entries_moved_behind_the_walk_are_loaded(void **state ATTR_UNUSED)
 	release(0);
 	f.workers[0].hold_checks = true;
 	sim_run(f.loop, 2 * SECOND_MS);
-	assert_int_equal(f.workers[0].n_held, LOAD_WINDOW_OLD);
+	assert_int_equal(held_files(f.workers), LOAD_WINDOW);
 	rename_to("/data/set/z", "/data/set/a");
 	rename_to("/data/set/zf", "/data/set/af");
 	release(0);

@@ -65,6 +65,12 @@ static void serve_load_files(void *role, struct rpc_call *call,
 				.results = { results, req->files.n } });
 }
 
+static void serve_heed(void *role ATTR_UNUSED, struct rpc_call *call,
+		       const void *request ATTR_UNUSED)
+{
+	rpc_reply(call, &(struct heed_reply){ 0 });
+}
+
 /* The nodes use the connection of the fixture's first worker. */
 static void call_master(const struct rpc_method *method, const void *request,
 			rpc_done_fn done)
@@ -135,6 +141,7 @@ static void serve_drop(void *role ATTR_UNUSED, struct rpc_call *call,
 static void node_add(void)
 {
 	static const rpc_handler handlers[] = {
+		[WORKER_CALL_heed] = serve_heed,
 		[WORKER_CALL_load_files] = serve_load_files,
 		[WORKER_CALL_drop] = serve_drop,
 	};

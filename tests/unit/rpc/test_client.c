@@ -292,7 +292,7 @@ static void an_error_comes_with_its_code_and_sentence(void **state ATTR_UNUSED)
 	assert_int_equal(f.call.err.code, ERR_CHANGED);
 }
 
-static void a_call_that_nobody_serves_is_refused(void **state ATTR_UNUSED)
+static void an_unknown_call_names_the_upgrade(void **state ATTR_UNUSED)
 {
 	const struct drop_request req = { .ids = { NULL, 0 } };
 
@@ -300,8 +300,9 @@ static void a_call_that_nobody_serves_is_refused(void **state ATTR_UNUSED)
 		 on_open);
 	rpc_pair_run(&f.pair, &f.done, 1);
 	assert_int_equal(f.code, -EOPNOTSUPP);
-	assert_string_equal(f.call.err.msg,
-			    "the worker does not support call 5");
+	assert_non_null(strstr(f.call.err.msg,
+			       "the worker runs an older release, which lacks "
+			       "the call drop; upgrade acached on its host"));
 }
 
 static void raw_bytes_land_in_the_callers_buffer(void **state ATTR_UNUSED)
@@ -757,7 +758,7 @@ static void an_idle_server_is_drained_at_once(void **state ATTR_UNUSED)
 TEST_MAIN(ON_ALL(a_call_is_answered),
 	  ON_ALL(calls_in_flight_get_each_their_own_answer),
 	  ON_ALL(an_error_comes_with_its_code_and_sentence),
-	  ON_ALL(a_call_that_nobody_serves_is_refused),
+	  ON_ALL(an_unknown_call_names_the_upgrade),
 	  ON_ALL(raw_bytes_land_in_the_callers_buffer),
 	  ON_ALL(a_files_bytes_come_without_a_copy),
 	  ON_ALL(a_file_that_is_too_short_cuts_the_connection),

@@ -15,7 +15,7 @@ enum { FIRST = 1 << 21, LENGTH = 1000, STRIDE = 7919 /* a prime */ };
 static struct data_set {
 	uint64_t files;
 	uint64_t gone; /* except for this one */
-	bool old_master;
+	bool omits_others;
 	uint64_t calls, described;
 	uint64_t own[5000]; /* those whose home is the worker */
 	size_t n_own;
@@ -47,7 +47,7 @@ static void serve_data_set(void *role ATTR_UNUSED, struct rpc_call *call,
 		rpc_fail(call, -ESTALE, "no file");
 		return;
 	}
-	for (size_t i = 0; !d.old_master && i < req->others.n; i++)
+	for (size_t i = 0; !d.omits_others && i < req->others.n; i++)
 		r.others.n += describe(req->others.at[i], &others[r.others.n]);
 	rpc_reply(call, &r);
 }
@@ -229,10 +229,10 @@ static void concurrent_lookups_share_a_call(void **state ATTR_UNUSED)
 	assert_in_range(d.calls, 1, 5);
 }
 
-static void an_old_master_is_asked_for_each_file(void **state ATTR_UNUSED)
+static void an_omitted_file_gets_its_own_call(void **state ATTR_UNUSED)
 {
 	start(1, 0);
-	d.old_master = true;
+	d.omits_others = true;
 	open_scattered();
 	assert_int_equal(d.calls, 100);
 }
@@ -251,5 +251,5 @@ TEST_MAIN(TEST_WITH(one_worker_asks_per_range),
 	  TEST_WITH(an_outdated_location_is_corrected),
 	  TEST_WITH(a_moved_file_waits_for_a_master),
 	  TEST_WITH(concurrent_lookups_share_a_call),
-	  TEST_WITH(an_old_master_is_asked_for_each_file),
+	  TEST_WITH(an_omitted_file_gets_its_own_call),
 	  TEST_WITH(a_worker_stops_during_a_scan))
