@@ -344,7 +344,8 @@ def launch(site: Site, name: str, options: str,
 @pytest.mark.parametrize("name, options", [
     ("open-mpi", "--meet node1"), ("kubeflow", "--meet auto:99"),
     ("lightning", "--meet auto"), ("lightning", "--meet node2 --size 2"),
-    ("slurm", "--meet auto"), ("open-mpi", "--launcher auto --meeting-dir ../shared")])
+    ("slurm", "--meet auto"),
+    ("open-mpi", "--launcher auto --meeting-dir ../shared")])
 def test_the_launcher_gives_the_place(site: Site, name: str,
                                       options: str) -> None:
     assert "further ranks" not in finish(launch(site, name, options), 2)
