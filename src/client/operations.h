@@ -14,7 +14,7 @@
  * Every operation can fail with -ETIMEDOUT if the server was unreachable for
  * the client's `wait_ms`, with -ECANCELED, or with -EACCES if the cluster
  * rejects this client.  Operations on a path also fail with the codes of
- * open(2), such as -ENOENT and -ENOTDIR; see doc/reference/errors.md.
+ * open(2), such as -ENOENT and -ENOTDIR; see acached-errors(7).
  */
 #pragma once
 

@@ -5,7 +5,9 @@
  * rolled back.  Masters and workers write only what the release of that format
  * reads, and records must give the same namespace bytes as in that release.
  * Finalizing an upgrade raises the format for good.  A new cluster has nothing
- * to roll back to, so it starts with the newest format.
+ * to roll back to, so it starts with the newest format.  Formats before the
+ * last release's are only replayed, and then migrated
+ * (master/state/migration.h).
  */
 
 #pragma once

@@ -72,7 +72,7 @@ enum activity_counter {
 	F(u64_array, counts) \
 	F(u64, unpersisted_bytes)
 
-/* The counters of a mount; doc/reference/health.md defines them.  Add new
+/* The counters of a mount; acached-json(7) defines them.  Add new
  * ones only at the end. */
 enum mount_counter {
 	MOUNT_HITS,

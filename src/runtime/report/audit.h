@@ -1,6 +1,6 @@
 /*
  * The audit log records which user did what, from where, and with what result.
- * Each event is one line of JSON; doc/reference/audit-log.md describes the
+ * Each event is one line of JSON; acached-json(7) describes the
  * fields.
  *
  * audit_write() only copies the line to memory.  A dedicated thread writes the
