@@ -765,6 +765,8 @@ static void start(struct process *p)
 
 	run_hints_read(p->env->state_dir, &hints);
 	o.most_workers = hints.workers;
+	o.syncs_new_mounts =
+		!hints.workers && !getenv("ACACHED_TEST_NO_AUTO_SYNC");
 	o.storage.is_job = hints.workers != 0;
 	if (hints.workers)
 		o.leftovers =

@@ -275,6 +275,7 @@ static void on_migrated(struct master *m, int code, const struct err *err)
 		.leftovers = m->o.leftovers,
 		.backups = m->o.backups,
 		.most_workers = m->o.most_workers,
+		.syncs_new_mounts = m->o.syncs_new_mounts,
 		.forget_workers_ms = m->o.forget_workers_ms,
 		.answers_file = m->o.answers_file,
 		.negative_ttl_ms = m->o.negative_ttl_ms,

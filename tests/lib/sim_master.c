@@ -76,6 +76,7 @@ void sim_master_start(struct sim_master *s)
 		.forget_workers_ms = s->forget_workers_ms,
 		.negative_ttl_ms = NEGATIVE_MS,
 		.newest_format = !old_format,
+		.syncs_new_mounts = s->syncs_new_mounts,
 		.owner = s,
 		.wall_ms = wall_ms,
 		.ready = on_ready,

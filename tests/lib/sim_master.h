@@ -38,6 +38,7 @@ struct sim_master {
 	uint64_t id;              /* raft's; 0: `member` */
 	bool joins;               /* it begins no cluster */
 	const char *join[2];      /* and asks this one to take it; or none */
+	bool syncs_new_mounts;    /* see struct master_options */
 	unsigned torn;            /* writes under way that survive a crash */
 
 	struct sim_disk *disk;

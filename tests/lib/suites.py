@@ -47,6 +47,7 @@ BASIC_MODULES = (
 CI_MODULES = (
     "alluxio/test_tour.py",
     "jobs/test_run*.py",
+    "metadata/test_auto_sync.py",
     "metadata/test_missing_names.py",
     "metadata/test_opening_by_path.py",
     "operations/test_released*.py",

@@ -8,7 +8,10 @@ nothing unless its fault is detected.
 Nor must it cause hedged requests to a storage, since tests count requests.
 Only a test with `@pytest.mark.hedging` gets those.
 
-Both are in pytest's environment, so the library and all children see them.
+Nor must a slow test get the refreshes that begin after a minute.  Only with
+`@pytest.mark.auto_sync` do a standing cluster's mounts have that default.
+
+All are in pytest's environment, so the library and all children see them.
 """
 
 import os
@@ -18,6 +21,7 @@ import pytest
 VARIABLE = "ACACHED_TIMEOUT_SCALE"
 LENIENT = "5"
 NO_HEDGE = "ACACHED_TEST_NO_HEDGE"
+NO_AUTO_SYNC = "ACACHED_TEST_NO_AUTO_SYNC"
 
 
 def scale_for(tests):
@@ -29,6 +33,8 @@ def pytest_configure(config):
     config.addinivalue_line(
         "markers", "failover: needs the default timeouts of failure detection")
     config.addinivalue_line("markers", "hedging: needs hedged requests")
+    config.addinivalue_line(
+        "markers", "auto_sync: needs the default sync interval of new mounts")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -37,6 +43,9 @@ def pytest_runtest_setup(item):
     os.environ[NO_HEDGE] = "1"
     if item.get_closest_marker("hedging"):
         del os.environ[NO_HEDGE]
+    os.environ[NO_AUTO_SYNC] = "1"
+    if item.get_closest_marker("auto_sync"):
+        del os.environ[NO_AUTO_SYNC]
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -264,8 +264,7 @@ static void import_take_sync_interval(struct import_mount *m)
 	if (ms > 0)
 		snprintf(text, sizeof(text), "%" PRId64 "%s", ms / units[i].ms,
 			 units[i].name);
-	if (ms >= 0)
-		import_add_option(m, "acached.sync.interval", text);
+	import_add_option(m, "acached.sync.interval", ms < 0 ? "never" : text);
 }
 
 /* Returns whether the mount is writable. */

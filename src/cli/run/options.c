@@ -67,8 +67,9 @@ static const struct cli_flag flags[] = {
 	  "in the cache, and vanish at the end" },
 	{ OPT_REFRESH, "refresh", "TIME",
 	  "how late the mountpoint may show a change that others make in the "
-	  "storage, such as 30s; 0 checks at each use (default: never for "
-	  "`acached run`, 1m for `acached mount`)" },
+	  "storage, such as 30s; 0 checks at each use; auto is 1m within a "
+	  "budget (default: never for `acached run`; for `acached mount` 1m, "
+	  "or auto if it is read-only)" },
 	{ OPT_S3, "s3", NULL,
 	  "send the command's own S3 requests through the cache; this needs no "
 	  "FUSE, and makes --ufs optional" },
@@ -277,8 +278,9 @@ static int options_take_refresh(struct run_storage *s, const char *text,
 	uint64_t ms;
 
 	s->has_refresh = true;
-	if (strcmp(text, "never") == 0)
-		run_words_add(&s->ufs_options, JOB_S3_INTERVAL_OPTION "=never");
+	if (strcmp(text, "never") == 0 || strcmp(text, "auto") == 0)
+		run_words_add(&s->ufs_options, JOB_S3_INTERVAL_OPTION "=%s",
+			      text);
 	else if (options_take_time(text, &ms, err))
 		return err_wrap(err, -EINVAL, "--refresh");
 	else

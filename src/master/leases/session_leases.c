@@ -215,7 +215,7 @@ static bool add_lease(struct client_session *s, uint64_t dir,
 		mark_ancestors(t, dir, s->holder);
 		publish_size(t);
 	}
-	syncer_note_lease(t->o.syncer, dir);
+	used_dirs_note_lease(&t->o.syncer->used, dir, false);
 	return added;
 }
 
@@ -225,6 +225,9 @@ static void grant(struct client_session *s, uint64_t dir,
 	s->granted = s->t->o.log->position;
 	if (add_lease(s, dir, cover) && s->scoped)
 		scoped_changes_leased(s->scoped, sessions_tree(s->t));
+	used_dirs_note_lease(&s->t->o.syncer->used, dir, true);
+	if (used_dirs_has_parked(&s->t->o.syncer->used, s->kept_ms))
+		used_dirs_wake(&s->t->o.syncer->used);
 	cancel_ending(s, dir, ENDING_ALL);
 	if (cover >= COVER_NAMES)
 		cancel_ending(s, dir, ENDING_NAMES);
@@ -311,15 +314,24 @@ void sessions_dir_left(struct sessions *t, uint64_t dir)
 
 /* ---- leases that clients give back ---- */
 
-void sessions_recall(struct sessions *t, uint64_t dir)
+unsigned sessions_poll_holders(struct sessions *t, uint64_t dir)
 {
 	struct holder_set holders;
+	unsigned n = 0;
 
 	holders.words = 0;
 	lease_table_collect(&t->table, dir, LEASE_ENTRIES, &holders);
-	for (int h = 0; (h = holder_set_next(&holders, (unsigned)h)) >= 0; h++)
+	shares_collect(t, dir, &holders);
+	for (int h = 0; (h = holder_set_next(&holders, (unsigned)h)) >= 0;
+	     h++, n++)
 		dir_list_add(&t->holders[h]->recalled, dir, RECALLED_MAX);
+	return n;
+}
+
+void sessions_recall(struct sessions *t, uint64_t dir)
+{
 	shares_recall(t, dir);
+	sessions_poll_holders(t, dir);
 }
 
 /* The client also has the directory's attributes under its parent's lease. */
@@ -409,10 +421,16 @@ static void take_unused(struct client_session *s,
 		map_put(&in_use, v.id, s);
 		map_put(&in_use, v.parent, s);
 	}
-	for (i = 0; i < req->unused.n; i++)
-		if (!map_get(&in_use, req->unused.at[i]))
-			dir_list_add(&s->returned, req->unused.at[i],
-				     LEASE_BATCH);
+	for (i = 0; i < req->unused.n; i++) {
+		const uint64_t dir = req->unused.at[i];
+		const bool is_open = map_get(&in_use, dir);
+
+		used_dirs_note_offer(&s->t->o.syncer->used, dir, is_open);
+		if (is_open)
+			s->kept_ms = loop_now_ms(s->t->o.loop);
+		else
+			dir_list_add(&s->returned, dir, LEASE_BATCH);
+	}
 	map_close(&in_use);
 	if (s->returned.n)
 		tick(s);

@@ -69,7 +69,8 @@ static void on_reply_due(struct timer *timer)
 		.position = o->log->position,
 		.all = needs_reset(s),
 		.tell_held = s->report == REPORT_NONE,
-		.late = syncer_is_late(o->syncer),
+		.late = syncer_is_late(o->syncer) ||
+			used_dirs_has_parked(&o->syncer->used, s->kept_ms),
 		.report = s->report == REPORT_COMPLETE ? 0 : s->report_number,
 		.recalled = { recalled, 0 },
 		.census = session_census_due(s),

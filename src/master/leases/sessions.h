@@ -93,6 +93,13 @@ bool sessions_dir_is_leased(const struct sessions *t, uint64_t dir);
  * to a few seconds.  A client declines if it has used the directory in the last
  * 5 s or has a file open in it, and so does every client of release 0.2.0. */
 void sessions_recall(struct sessions *t, uint64_t dir);
+/* Like sessions_recall(), but a share stays, and its sessions are asked too.
+ * Returns the number of sessions that were asked. */
+unsigned sessions_poll_holders(struct sessions *t, uint64_t dir);
+/* Whether a current share has the directory. */
+bool sessions_dir_is_shared(const struct sessions *t, uint64_t dir);
+/* Ends that share.  The next use may begin another. */
+void sessions_unshare(struct sessions *t, uint64_t dir);
 
 /* Asks each mountpoint that has not answered census `number` which directories
  * its host holds.  Those need a later census.  Numbers must not decrease.

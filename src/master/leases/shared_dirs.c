@@ -129,6 +129,28 @@ bool shares_cover(const struct sessions *t, uint64_t dir)
 	return false;
 }
 
+static struct share *share_current(const struct sessions *t, uint64_t dir)
+{
+	for (struct share *sh = NULL; (sh = share_next(t, sh));)
+		if (!sh->ended && share_has(sh, dir, SHARED_PAGES))
+			return sh;
+	return NULL;
+}
+
+bool sessions_dir_is_shared(const struct sessions *t, uint64_t dir)
+{
+	return share_current(t, dir) != NULL;
+}
+
+void shares_collect(const struct sessions *t, uint64_t dir,
+		    struct holder_set *out)
+{
+	const struct share *sh = share_current(t, dir);
+
+	if (sh)
+		holder_set_merge(out, &sh->holders);
+}
+
 /* ---- ending ---- */
 
 static void share_end(struct sessions *t, struct share *sh)
@@ -162,6 +184,15 @@ void shares_recall(struct sessions *t, uint64_t dir)
 				loop_now_ms(t->o.loop) + RECALL_PAUSE_MS;
 		share_end(t, sh);
 	}
+	shares_free_ended(t);
+}
+
+void sessions_unshare(struct sessions *t, uint64_t dir)
+{
+	struct share *sh = share_current(t, dir);
+
+	if (sh)
+		share_end(t, sh);
 	shares_free_ended(t);
 }
 

@@ -46,6 +46,9 @@ void share_add_page(const struct sessions *t, struct share *sh, uint64_t dir);
 /* The rest is for master/leases only. */
 
 bool shares_cover(const struct sessions *t, uint64_t dir);
+/* Adds the sessions of the current share that has the directory. */
+void shares_collect(const struct sessions *t, uint64_t dir,
+		    struct holder_set *out);
 /* Ends the shares that cover the directory, and opens none for some time. */
 void shares_recall(struct sessions *t, uint64_t dir);
 /* These add the sessions that are concerned to `out`. */

@@ -87,6 +87,12 @@ void freshness_forget(struct freshness *f, uint32_t mount)
 	free(map_remove(&f->mounts, mount));
 }
 
+bool freshness_uri_is_local(schema_str uri)
+{
+	return uri.len > strlen("file:") &&
+	       memcmp(uri.ptr, "file:", strlen("file:")) == 0;
+}
+
 /* With an interval of 0, the lookup of each open has just checked the file. */
 bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount)
 {
@@ -95,8 +101,7 @@ bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount)
 
 	if (interval_ms != SYNC_NEVER)
 		return interval_ms > 0;
-	return !namespace_mount(ns, mount, &v) && v.uri.len > strlen("file:") &&
-	       memcmp(v.uri.ptr, "file:", strlen("file:")) == 0;
+	return !namespace_mount(ns, mount, &v) && freshness_uri_is_local(v.uri);
 }
 
 static struct mount_freshness *freshness_of(struct loader *l, uint32_t mount)
@@ -323,7 +328,7 @@ bool freshness_is_maintained(struct loader *l, uint64_t dir)
 
 /* ---- revalidation ---- */
 
-static uint64_t timeout_of(const struct loader *l)
+uint64_t freshness_timeout_ms(const struct loader *l)
 {
 	return l->o.mounts->env.is_job ? JOB_MS : TIMEOUT_MS;
 }
@@ -376,7 +381,8 @@ static void on_timeout(struct timer *t)
 
 	if (pages != a->pages) {
 		a->pages = pages;
-		loop_timer_start(a->l->o.loop, t, timeout_of(a->l), on_timeout);
+		loop_timer_start(a->l->o.loop, t, freshness_timeout_ms(a->l),
+				 on_timeout);
 		return;
 	}
 	mark_unreachable(a->l, a->mount, "request timed out");
@@ -486,7 +492,8 @@ void freshness_revalidate(struct loader *l, const struct inode_view *v,
 		freshness_revalidate_listing(l, &dir, w, done);
 		return;
 	}
-	a = request_new(l, v->mount, is_expired ? EXPIRED_MS : timeout_of(l), w,
+	a = request_new(l, v->mount,
+			is_expired ? EXPIRED_MS : freshness_timeout_ms(l), w,
 			done);
 	a->id = v->id;
 	request_begin(a, v, v->parent);
@@ -498,7 +505,7 @@ void freshness_revalidate_listing(struct loader *l,
 				  void (*done)(struct revalidation *w))
 {
 	struct revalidation_request *a =
-		request_new(l, dir->mount, timeout_of(l), w, done);
+		request_new(l, dir->mount, freshness_timeout_ms(l), w, done);
 
 	a->dir = dir->id;
 	request_begin(a, dir, dir->id);

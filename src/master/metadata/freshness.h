@@ -41,8 +41,12 @@ void freshness_close(struct freshness *f);
 /* Call when a mount is removed or its options change. */
 void freshness_forget(struct freshness *f, uint32_t mount);
 
-/* Returns the mount's sync interval, or SYNC_NEVER for mount 0 (no storage). */
+/* Returns the mount's sync interval, or SYNC_NEVER for mount 0 (no storage) and
+ * for `auto` (used_dirs.h). */
 uint64_t freshness_interval(struct loader *l, uint32_t mount);
+/* How long a client waits for a storage that sends nothing. */
+uint64_t freshness_timeout_ms(const struct loader *l);
+bool freshness_uri_is_local(schema_str uri);
 /* Whether the mount's files get ATTR_REPLACEABLE.  The first form is faster;
  * the second is for followers. */
 bool freshness_is_replaceable(const struct loader *l, uint32_t mount);

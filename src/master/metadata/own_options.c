@@ -6,18 +6,21 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hub_options.h"
 #include "base/mem.h"
+#include "base/snapshot_mount.h"
 #include "master/metadata/mount_origin.h"
 #include "runtime/config/config.h"
 #include "runtime/config/config_value.h"
 #include "wire/mount_modes.h"
 
-#define PREFIX    "acached."
-#define INTERVAL  "acached.sync.interval"
-#define REQUESTS  "acached.background-requests"
-#define PRELOAD   "acached.preload"
-#define STEP_WAIT "acached.step-wait"
-#define RECOVER   "acached.recover"
+#define PREFIX           "acached."
+#define INTERVAL         "acached.sync.interval"
+#define DEFAULT_INTERVAL "acached.sync.default"
+#define REQUESTS         "acached.background-requests"
+#define PRELOAD          "acached.preload"
+#define STEP_WAIT        "acached.step-wait"
+#define RECOVER          "acached.recover"
 
 /* Release 0.8.0 cannot update a mount that has an unknown option.
  * But it reads a duration only up to a NUL, and the last of two equal options
@@ -56,6 +59,35 @@ static bool own_option_has_record(const struct mount_option *o)
 bool own_option_is_root(const struct mount_option *o)
 {
 	return str_equals(&o->key, ROOT_OPTION) || own_option_has_record(o);
+}
+
+bool own_option_is_internal(const struct mount_option *o)
+{
+	return own_option_is_root(o) || str_equals(&o->key, DEFAULT_INTERVAL);
+}
+
+struct mount_option own_option_for_auto_sync(void)
+{
+	return (struct mount_option){
+		.key = { DEFAULT_INTERVAL, strlen(DEFAULT_INTERVAL) },
+		.value = { "auto", strlen("auto") },
+	};
+}
+
+bool own_options_default_to_auto_sync(const struct namespace *ns,
+				      uint32_t mount)
+{
+	struct mount_option o;
+	struct mount_view v;
+
+	if (namespace_mount(ns, mount, &v))
+		return false;
+	for (uint32_t i = 0; i < v.n_options; i++) {
+		namespace_mount_option(ns, mount, i, &o);
+		if (str_equals(&o.key, DEFAULT_INTERVAL))
+			return true;
+	}
+	return false;
 }
 
 struct mount_option own_option_for_root(schema_str record, char *value)
@@ -121,14 +153,24 @@ static const char *read_bool(const schema_str *value, bool *out)
 	return *out || str_equals(value, "false") ? NULL : "true or false";
 }
 
+static const char *read_sync_interval(const schema_str *value,
+				      struct own_options *out)
+{
+	out->sync_is_auto = str_equals(value, "auto");
+	out->sync_interval_ms = SYNC_NEVER;
+	return out->sync_is_auto ||
+			       !read_interval(value, &out->sync_interval_ms)
+		       ? NULL
+		       : "auto, never, 0 or a duration such as 5m";
+}
+
 static int read_option(const struct mount_option *o, struct own_options *out,
 		       struct err *err)
 {
 	const char *expected = NULL;
 
 	if (str_equals(&o->key, INTERVAL)) {
-		if (read_interval(&o->value, &out->sync_interval_ms))
-			expected = "never, 0 or a duration such as 5m";
+		expected = read_sync_interval(&o->value, out);
 	} else if (str_equals(&o->key, REQUESTS)) {
 		if (!read_requests(&o->value, &out->background_requests))
 			expected = "unlimited or a number from 1 to 1000000";
@@ -212,12 +254,16 @@ struct own_options own_options_of(const struct namespace *ns, uint32_t mount)
 
 	if (namespace_mount(ns, mount, &v))
 		return own;
+	own.sync_is_auto = own_options_default_to_auto_sync(ns, mount);
 	for (i = 0; i < v.n_options; i++) {
 		namespace_mount_option(ns, mount, i, &o);
 		next = own;
 		if (own_option(&o.key) && !read_option(&o, &next, NULL))
 			own = next;
 	}
+	if (hub_has_uri(v.uri.ptr, v.uri.len) ||
+	    uri_is_snapshot(v.uri.ptr, v.uri.len))
+		own.sync_is_auto = false;
 	return own;
 }
 

@@ -19,8 +19,10 @@
 struct own_options {
 	/* acached.sync.interval: the maximum age of cached metadata when it is
 	 * used. 0 queries the storage on every use.  The default is
-	 * SYNC_NEVER. */
+	 * SYNC_NEVER, which `auto` has too. */
 	uint64_t sync_interval_ms;
+	/* It is `auto` (used_dirs.h), and the storage can change. */
+	bool sync_is_auto;
 	/* acached.background-requests: the most requests that the whole cluster
 	 * has in flight to the storage for one kind of background work: loads,
 	 * copy jobs, persisting, or listing.  The default is 0, for no limit.
@@ -47,6 +49,15 @@ struct own_options {
 bool own_option(const schema_str *key);
 /* Whether it is ROOT_OPTION, or holds the record of a root. */
 bool own_option_is_root(const struct mount_option *o);
+
+/* Whether the leader has added it, so that users neither give nor see it. */
+bool own_option_is_internal(const struct mount_option *o);
+
+/* The internal option that makes `auto` a mount's default sync interval.  A new
+ * mount of a standing cluster gets it from FORMAT_0_10 on, and keeps it. */
+struct mount_option own_option_for_auto_sync(void);
+bool own_options_default_to_auto_sync(const struct namespace *ns,
+				      uint32_t mount);
 
 /* Fails with a message for an unknown "acached." option or an invalid value.
  * Ignores all other options. */

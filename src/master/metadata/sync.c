@@ -8,7 +8,9 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
+#include "core/namespace/changes/forget_ids.h"
 #include "master/metadata/own_options.h"
+#include "master/metadata/sweep_account.h"
 #include "master/metadata/tree_walk.h"
 #include "runtime/report/metrics.h"
 
@@ -26,7 +28,11 @@ enum {
 	SLICE_MAX = 4096,
 	NEXT_MS = 1,       /* delay before the next slice */
 	MAX_FAILURES = 16, /* failed listings that abort a round */
-	RETRY_MS = 10000   /* first backoff after a round with failures */
+	RETRY_MS = 10000,  /* first backoff after a round with failures */
+	/* A directory is busy if so many of its children are in use, and one in
+	 * SWEEP_SHARE. */
+	SWEEP_MIN = 16,
+	SWEEP_SHARE = 8,
 };
 
 struct mount_sync {
@@ -44,6 +50,11 @@ struct mount_sync {
 	unsigned failures;       /* failed listings in this round */
 	unsigned failed_rounds;  /* consecutive rounds with failures */
 	bool stopping;           /* to be freed once no listing is in flight */
+
+	/* In a job, the uses of stale directories: */
+	struct sweep_account account;
+	uint64_t stale_ms; /* the last one */
+	bool paid;         /* for the last sweep, which then skips nothing */
 };
 
 static struct namespace *tree(const struct syncer *s)
@@ -74,11 +85,34 @@ static void on_listed(struct tree_walk *w)
 
 /* ---- a round ---- */
 
+static bool is_busy(const struct syncer *s, uint64_t dir)
+{
+	const size_t n = used_dirs_children(&s->used, dir);
+
+	return n >= SWEEP_MIN &&
+	       n * SWEEP_SHARE >= namespace_count_children(tree(s), dir);
+}
+
+/* Replaces *v with its parent.  Returns false at the root of its mount. */
+static bool go_up(const struct syncer *s, struct inode_view *v)
+{
+	return !v->is_mount_point && v->parent != v->id &&
+	       !namespace_get(tree(s), v->parent, v);
+}
+
 static bool may_enter(struct tree_walk *w, const struct inode_view *dir)
 {
-	const struct syncer *s = container_of(w, struct mount_sync, walk)->s;
+	const struct mount_sync *m = container_of(w, struct mount_sync, walk);
+	const struct syncer *s = m->s;
+	struct inode_view v = *dir;
 
-	return !s->used || used_dirs_sweep_enters(s->used, dir);
+	if (!s->used.is_job || m->paid || map_get(&s->used.dirs, v.id) ||
+	    used_dirs_children(&s->used, v.id))
+		return true;
+	while (go_up(s, &v))
+		if (is_busy(s, v.id))
+			return true;
+	return false;
 }
 
 static void begin_round(struct mount_sync *m, uint64_t top)
@@ -151,7 +185,7 @@ static void end_round(struct mount_sync *m)
 	} else if (m->failed_rounds < 16) {
 		m->failed_rounds++;
 	}
-	if (m->s->used)
+	if (m->s->used.is_job)
 		return;
 	period = period_ms(m);
 	schedule_slice(m, period > m->took_ms ? period - m->took_ms : PAUSE_MS);
@@ -202,11 +236,13 @@ static void on_sync_timer(struct timer *t)
 	if (m->stopping) {
 		if (m->walking)
 			tree_walk_close(&m->walk);
+		sweep_account_clear(&m->account);
 		list_remove(&m->link);
 		free(m);
 	} else if (!m->walking) {
 		/* If it is unmounted, syncer_update() will clean up. */
-		if (!m->s->used && !namespace_mount(tree(m->s), m->mount, &v))
+		if (!m->s->used.is_job &&
+		    !namespace_mount(tree(m->s), m->mount, &v))
 			begin_round(m, v.root);
 	} else if (is_aborted(m) || run_slice(m)) {
 		end_round(m);
@@ -271,19 +307,19 @@ void syncer_update(struct syncer *s)
 	v.id = 0;
 	while (namespace_next_mount(tree(s), v.id, &v) == 0)
 		update_mount(s, v.id);
-	if (s->used)
-		used_dirs_update(s->used);
+	used_dirs_update(&s->used);
 }
 
 /* ---- the cluster of a job ---- */
 
-static bool sweep(void *syncer, const struct inode_view *dir)
+static bool sweep(struct syncer *s, const struct inode_view *top)
 {
-	struct mount_sync *m = find_mount(syncer, dir->mount);
+	struct mount_sync *m = find_mount(s, top->mount);
 
-	if (!m || m->walking)
+	if (!m || m->walking || used_dirs_are_failing(&s->used, top->mount))
 		return false;
-	begin_round(m, dir->id);
+	m->paid = false;
+	begin_round(m, top->id);
 	return true;
 }
 
@@ -298,40 +334,103 @@ static bool is_swept(void *syncer, uint64_t dir)
 	if (!m || !m->walking)
 		return false;
 	while (v.id != m->top)
-		if (v.is_mount_point || v.parent == v.id ||
-		    namespace_get(tree(syncer), v.parent, &v))
+		if (!go_up(syncer, &v))
 			return false;
 	return true;
 }
 
-void syncer_note_lease(struct syncer *s, uint64_t dir)
+static void sweep_busy_parent(struct syncer *s, const struct inode_view *dir)
 {
-	if (s->used)
-		used_dirs_note_lease(s->used, dir);
+	struct inode_view v = *dir;
+
+	if (go_up(s, &v) && is_busy(s, v.id))
+		sweep(s, &v);
+}
+
+static bool lists_recursively(const struct syncer *s, uint32_t mount)
+{
+	const struct storage_bulk *b =
+		mounts_bulk(s->loader->o.mounts, tree(s), mount);
+
+	return b && b->recursive && now_ms(s) >= b->recursive_from_ms;
+}
+
+/* A job that waits for each directory has too few in use to make a tree busy.
+ */
+static void sweep_if_paid(struct mount_sync *m, uint64_t dir)
+{
+	struct syncer *s = m->s;
+	struct inode_view top;
+
+	if (now_ms(s) - m->stale_ms > m->interval_ms)
+		sweep_account_clear(&m->account);
+	m->stale_ms = now_ms(s);
+	if (sweep_account_add(&m->account, tree(s), dir,
+			      lists_recursively(s, m->mount)) &&
+	    !namespace_get(tree(s), m->account.top, &top) && sweep(s, &top)) {
+		m->paid = true;
+		sweep_account_clear(&m->account);
+	}
 }
 
 void syncer_note_stale(struct syncer *s, const struct inode_view *dir)
 {
-	if (s->used)
-		used_dirs_note_stale(s->used, dir);
+	struct mount_sync *m = find_mount(s, dir->mount);
+
+	if (!m || !s->used.is_job)
+		return;
+	/* Clients that wait for the same listing count once. */
+	if (!is_swept(s, dir->id) && !map_get(&s->loader->listings, dir->id))
+		sweep_if_paid(m, dir->id);
+	sweep_busy_parent(s, dir);
+}
+
+static void on_stale(void *syncer, const struct inode_view *dir)
+{
+	syncer_note_stale(syncer, dir);
+}
+
+/* Sweeps the highest tree around `dir` that has several children in use, unless
+ * that was done lately.  Its directories are then due together. */
+static void sweep_around(struct syncer *s, const struct inode_view *dir)
+{
+	struct loader *l = s->loader;
+	struct inode_view v = *dir, top = { 0 };
+
+	do {
+		if (used_dirs_children(&s->used, v.id) > 1)
+			top = v;
+		else if (v.id != dir->id && !used_dirs_children(&s->used, v.id))
+			break;
+	} while (go_up(s, &v));
+	if (top.id && l->o.wall_ms(l->o.owner) - top.complete_ms >=
+			      freshness_interval(l, top.mount) / 2)
+		sweep(s, &top);
+}
+
+static void on_due(void *syncer, const struct inode_view *dir, bool is_new)
+{
+	if (!is_new)
+		sweep_around(syncer, dir);
+	sweep_busy_parent(syncer, dir);
 }
 
 /* ---- lifecycle ---- */
 
 void syncer_init(struct syncer *s, struct loader *loader,
-		 const struct lease_holders *holders)
+		 const struct lease_holders *holders, bool is_job)
 {
 	*s = (struct syncer){ .loader = loader };
 	list_init(&s->mounts);
-	if (holders)
-		s->used = used_dirs_new(&(struct used_dirs_options){
-			.loader = loader,
-			.holders = *holders,
-			.sweep = sweep,
-			.is_swept = is_swept,
-			.listed = count_found,
-			.owner = s,
-		});
+	s->used = (struct used_dirs){ .loader = loader,
+				      .holders = *holders,
+				      .is_job = is_job,
+				      .due = on_due,
+				      .stale = on_stale,
+				      .is_swept = is_swept,
+				      .checked = count_found,
+				      .owner = s };
+	used_dirs_init(&s->used);
 }
 
 void syncer_stop(struct syncer *s)
@@ -340,19 +439,17 @@ void syncer_stop(struct syncer *s)
 
 	for (link = s->mounts.next; link != &s->mounts; link = link->next)
 		end_mount(list_entry(link, struct mount_sync, link));
-	if (s->used)
-		used_dirs_stop(s->used);
+	used_dirs_stop(&s->used);
 }
 
 bool syncer_idle(const struct syncer *s)
 {
-	return list_empty(&s->mounts) && (!s->used || used_dirs_idle(s->used));
+	return list_empty(&s->mounts) && !s->used.checks;
 }
 
 void syncer_close(struct syncer *s)
 {
-	if (s->used)
-		used_dirs_free(s->used);
+	used_dirs_close(&s->used);
 }
 
 bool syncer_is_late(const struct syncer *s)
@@ -360,8 +457,8 @@ bool syncer_is_late(const struct syncer *s)
 	const struct mount_sync *m;
 	const struct list *link;
 
-	if (s->used)
-		return used_dirs_are_late(s->used);
+	if (s->used.is_job)
+		return s->used.late;
 	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
 		m = list_entry(link, struct mount_sync, link);
 		if (!m->stopping &&
@@ -384,5 +481,9 @@ struct sync_numbers syncer_numbers(const struct syncer *s)
 		if (!m->stopping && m->took_ms > m->interval_ms)
 			n.slow_mount = m->mount;
 	}
+	for (struct mount_view v = { 0 };
+	     !namespace_next_mount(tree(s), v.id, &v);)
+		n.mounts += own_options_of(tree(s), v.id).sync_is_auto;
+	n.late_ms = used_dirs_late_ms(&s->used, &n.late_mount);
 	return n;
 }

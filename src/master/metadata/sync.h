@@ -9,8 +9,12 @@
  * previous one began, or earlier if that one took long.  Clients therefore
  * usually find the metadata fresh and need not wait (freshness.h).
  *
- * In a job's cluster, only the directories in use are kept fresh (used_dirs.h).
- * A round then covers one subtree, and runs only when that module asks for it.
+ * With `auto`, and in a job's cluster, only the directories in use are kept
+ * fresh (used_dirs.h).  A job has no periodic rounds, but *sweeps*: rounds over
+ * one subtree, whose recursive listings take fewer requests than single checks.
+ * A sweep skips unused directories, except below one that has many children in
+ * use, and in a tree that uses of stale directories have paid for
+ * (sweep_account.h).
  *
  * A round is aborted after repeated storage failures, and retried with
  * exponential backoff.  A new leader starts with a round.  Mounts with no
@@ -27,23 +31,24 @@ struct sync_numbers {
 	struct loader_found found;
 	/* A mount whose last round took longer than its interval, or 0. */
 	uint32_t slow_mount;
+	/* Of the mount with `auto` that is furthest behind. */
+	uint32_t late_mount;
+	uint64_t late_ms;
 };
 
 struct syncer {
 	struct loader *loader;
 	struct list mounts; /* struct mount_sync */
 	struct sync_numbers numbers;
-	struct used_dirs *used; /* NULL unless the cluster is a job's */
+	struct used_dirs used;
 };
 
-/* `holders` is NULL unless the cluster is a job's. */
 void syncer_init(struct syncer *s, struct loader *loader,
-		 const struct lease_holders *holders);
+		 const struct lease_holders *holders, bool is_job);
 /* Starts and stops syncing to match the mounts.  Call at the start, and
  * whenever the mounts have changed. */
 void syncer_update(struct syncer *s);
-/* As in used_dirs.h. */
-void syncer_note_lease(struct syncer *s, uint64_t dir);
+/* Call if a client waits for a new listing of a stale directory. */
 void syncer_note_stale(struct syncer *s, const struct inode_view *dir);
 /* Aborts all rounds. syncer_idle() becomes true when no listing is in flight.
  */

@@ -77,6 +77,7 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("sync_mounts", sync.mounts);
 	NUMBER("sync_rounds", sync.rounds);
 	NUMBER("sync_requests", sync.found.pages);
+	NUMBER("sync_late_seconds", sync.late_ms / 1000);
 	NUMBER("sync_new", sync.found.new);
 	NUMBER("sync_changed", sync.found.changed);
 	NUMBER("sync_gone", sync.found.gone);
@@ -102,19 +103,38 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 
 struct report {
 	struct report_reply reply;
-	struct named_number numbers[48];
+	struct named_number numbers[56];
 	schema_str addresses[LISTEN_MAX],
-		warnings[8 + CREDENTIALS_LISTED + MASTERS_SAID + STALLS_SAID],
+		warnings[9 + CREDENTIALS_LISTED + MASTERS_SAID + STALLS_SAID],
 		*strings;
 	char masters[MASTERS_SAID][QUORUM_WARNING];
 	char *persisting[STALLS_SAID];
 	unsigned n_persisting;
-	char skipped[512];
+	char skipped[512], late[512];
 	struct worker_info *workers;
 	schema_str *lost_addresses;
 	struct health_result health;
 	struct health_reason reasons[HEALTH_FAULTS];
 };
+
+static void report_late_sync(struct report *r, const struct term *t)
+{
+	const struct sync_numbers sync = syncer_numbers(&t->syncer);
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	struct mount_view v;
+	char path[256];
+
+	if (sync.late_ms < 1000 || namespace_mount(ns, sync.late_mount, &v))
+		return;
+	if (namespace_path(ns, v.root, path, sizeof(path)) < 0)
+		strcpy(path, "a mount");
+	snprintf(r->late, sizeof(r->late),
+		 "refreshes of %s are %llu s late, because the directories in "
+		 "use exceed its budget: if that matters, set "
+		 "acached.sync.interval to a duration",
+		 path, (unsigned long long)sync.late_ms / 1000);
+	r->warnings[r->reply.warnings.n++] = str_of(r->late);
+}
 
 static void report_health(struct report *r, const struct master *m)
 {
@@ -215,6 +235,7 @@ static void report_term(struct report *r, struct term *t)
 			"syncing a mount takes longer than its "
 			"acached.sync.interval: older metadata is revalidated "
 			"on access");
+	report_late_sync(r, t);
 	for (i = 0; i < r->n_persisting; i++)
 		r->warnings[r->reply.warnings.n++] = str_of(r->persisting[i]);
 	if (durable_under_replicated(&t->retention.durable))

@@ -371,6 +371,12 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 				     on_lookup_revalidated);
 		return;
 	}
+	if (rv == 0 && serve_awaits_check(t, call, req->session, req->parent)) {
+		op = lookup_op(t, call, req);
+		used_dirs_await(&t->syncer.used, req->parent, &op->revalidation,
+				on_lookup_revalidated);
+		return;
+	}
 	if (rv == 0) {
 		speculation_note_hit(&t->loader, req->parent);
 		reply_lookup(t, call, req, &v);
@@ -523,6 +529,7 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	const bool old =
 		rv == 0 && !req->known && freshness_is_stale(&t->loader, &v);
 	struct object_place at;
+	bool waits;
 
 	if (req->known && (rv == -EAGAIN || rv == -ENOENT) &&
 	    !objects_locate(&t->objects, req->path, &at) && !at.is_hidden)
@@ -530,7 +537,9 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	if (rv == 0 && serve_is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent,
 					 NULL, serve_stat, call, req))
 		return;
-	if (rv == 0 && !old) {
+	waits = rv == 0 && !old && !req->known && !v.is_mount_point &&
+		serve_awaits_check(t, call, 0, v.parent);
+	if (rv == 0 && !old && !waits) {
 		reply_stat(t, call, &v);
 		return;
 	}
@@ -542,6 +551,11 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	op->term = t;
 	op->call = call;
 	op->req = req;
+	if (waits) {
+		used_dirs_await(&t->syncer.used, v.parent, &op->revalidation,
+				on_stat_revalidated);
+		return;
+	}
 	if (old) {
 		freshness_revalidate(&t->loader, &v, &op->revalidation,
 				     on_stat_revalidated);
@@ -795,6 +809,15 @@ static void list_dir(struct term *t, struct rpc_call *call,
 		op->dir = dir->id;
 		freshness_revalidate_listing(&t->loader, dir, &op->revalidation,
 					     on_listing_revalidated);
+		return;
+	} else if (known && !req->refresh && !req->after &&
+		   (req->session || !req->known) &&
+		   serve_awaits_check(t, call, req->session, dir->id)) {
+		if (!op)
+			op = list_op(t, call, req);
+		op->dir = dir->id;
+		used_dirs_await(&t->syncer.used, dir->id, &op->revalidation,
+				on_listing_revalidated);
 		return;
 	} else if (known && (!req->refresh || req->after || !dir->mount)) {
 		reply_list(t, call, req, dir);

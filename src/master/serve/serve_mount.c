@@ -19,6 +19,7 @@
 #include "base/option.h"
 #include "base/path.h"
 #include "base/snapshot_mount.h"
+#include "core/namespace/format.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
@@ -304,7 +305,7 @@ static struct mount_request *update_merge(
 
 	for (i = 0; i < v->n_options; i++) {
 		namespace_mount_option(tree(t), v->id, (uint32_t)i, &o);
-		if (option_stays(req, &o.key) && !own_option_is_root(&o))
+		if (option_stays(req, &o.key) && !own_option_is_internal(&o))
 			options[n++] = copy_option(&o);
 	}
 	for (i = 0; i < req->options.n; i++)
@@ -385,13 +386,32 @@ static int mount_keep_pin(struct mount_op *op, struct err *err)
 	return mount_pin_keep(&op->pin, tree(op->term), &v, op->req, err);
 }
 
+/* Returns the memory of the record's new options, or NULL. */
+static void *mount_attach_sync_default(struct term *t, struct mount_record *r)
+{
+	struct mount_option *options;
+	struct mount_view v;
+
+	if (find_mount(t, &r->path, &v)
+		    ? !own_options_default_to_auto_sync(tree(t), v.id)
+		    : !t->o.syncs_new_mounts ||
+			      !namespace_has_format(tree(t), FORMAT_0_10))
+		return NULL;
+	options = mem_array(r->options.n + 1, sizeof(*options));
+	for (size_t i = 0; i < r->options.n; i++)
+		options[i] = r->options.at[i];
+	options[r->options.n++] = own_option_for_auto_sync();
+	r->options.at = options;
+	return options;
+}
+
 static void on_mount_turn(struct mount_turn *turn)
 {
 	struct mount_op *op = container_of(turn, struct mount_op, turn);
 	struct journal_record r = { .type = JOURNAL_mount };
 	const struct mount_request *req;
 	struct mount_view v;
-	void *options;
+	void *options, *with_default;
 
 	if (op->changes && find_mount(op->term, &op->req->path, &v)) {
 		update_free(op->update);
@@ -416,8 +436,10 @@ static void on_mount_turn(struct mount_turn *turn)
 	r.mount.umask = req->umask;
 	r.mount.options = mount_pin_options(&op->pin, req);
 	r.mount.update = op->update != NULL;
+	with_default = mount_attach_sync_default(op->term, &r.mount);
 	options = mount_root_attach(op->term, op->storage, &r.mount);
 	submit_mount(op, &r);
+	free(with_default);
 	free(options);
 }
 
@@ -574,7 +596,7 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 		journal_mount(op);
 		return;
 	}
-	rv = mount_check_options(req, t->o.most_workers != 0, &err);
+	rv = mount_check_options(tree(t), req, t->o.most_workers != 0, &err);
 	if (!rv)
 		rv = check_workers(t, req, &err);
 	if (!rv)
@@ -769,7 +791,7 @@ static void describe_mount(struct term *t, const struct mount_view *v,
 		if (!keys)
 			options[n].sealed = (schema_bytes){ 0 };
 		if (keys ? own_option(&options[n].key)
-			 : own_option_is_root(&options[n]))
+			 : own_option_is_internal(&options[n]))
 			continue; /* it opens no storage, or is internal */
 		n++;
 	}

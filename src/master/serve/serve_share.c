@@ -293,7 +293,8 @@ void serve_share_page(void *role, struct rpc_call *call, const void *request)
 	sh = shares_find_or_add(&t->sessions, dir.mount);
 	ready = is_ready(&dir);
 	if (!sh || !(ready || may_load(t, req, sh)) ||
-	    freshness_listing_is_stale(&t->loader, &dir)) {
+	    freshness_listing_is_stale(&t->loader, &dir) ||
+	    used_dirs_use(&t->syncer.used, dir.id)) {
 		reply_result(call, SHARE_NOT_NOW);
 		return;
 	}

@@ -35,7 +35,9 @@ struct master_options {
 	const char *raft_dir; /* to dump entries no longer in memory; or NULL */
 	uint8_t uuid[16];
 	uint64_t block_size; /* of a new cluster */
-	bool newest_format;  /* see struct journal_options */
+	/* New mounts default to acached.sync.interval=auto. */
+	bool syncs_new_mounts;
+	bool newest_format; /* see struct journal_options */
 
 	/* The start command mounts this URI at / (root_wait.h); or NULL. */
 	const char *root_uri;

@@ -195,9 +195,19 @@ static bool dir_is_leased(void *sessions, uint64_t dir)
 	return sessions_dir_is_leased(sessions, dir);
 }
 
-static void recall_leases(void *sessions, uint64_t dir)
+static unsigned recall_leases(void *sessions, uint64_t dir)
 {
-	sessions_recall(sessions, dir);
+	return sessions_poll_holders(sessions, dir);
+}
+
+static bool dir_is_shared(void *sessions, uint64_t dir)
+{
+	return sessions_dir_is_shared(sessions, dir);
+}
+
+static void unshare_dir(void *sessions, uint64_t dir)
+{
+	sessions_unshare(sessions, dir);
 }
 
 static void init_parts(struct term *t)
@@ -241,6 +251,7 @@ static void init_parts(struct term *t)
 		.use = &t->loader.use,
 	};
 	const struct lease_holders holders = { dir_is_leased, recall_leases,
+					       dir_is_shared, unshare_dir,
 					       &t->sessions };
 	struct journal_numbers numbers;
 
@@ -253,8 +264,7 @@ static void init_parts(struct term *t)
 	t->mount_changes = wall_ms(t);
 	loader_init(&t->loader, &loader);
 	objects_init(&t->objects, &t->loader, t->o.answers_file);
-	syncer_init(&t->syncer, &t->loader,
-		    t->o.most_workers ? &holders : NULL);
+	syncer_init(&t->syncer, &t->loader, &holders, t->o.most_workers != 0);
 	sessions_init(&t->sessions, &sessions);
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	workers_init(&t->workers, &workers);

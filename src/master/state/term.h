@@ -48,6 +48,7 @@ struct term_options {
 	struct leftovers *backups;           /* as in struct master_options */
 	const struct command_times *times;
 	uint64_t member;            /* this master */
+	bool syncs_new_mounts;      /* see struct master_options */
 	unsigned most_workers;      /* that will register; 0 if unknown */
 	uint64_t forget_workers_ms; /* see departures.h; 0: never */
 	const char *answers_file;   /* see objects/answers.h; or NULL */

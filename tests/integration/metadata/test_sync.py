@@ -101,8 +101,8 @@ def test_an_interval_is_an_option_like_others(cluster, bucket):
                    "acached.sync.interval=soon", check=False)
     assert p.returncode == 1
     assert p.stderr.strip().endswith(
-        "acached.sync.interval=soon: expected never, 0 or a duration such as "
-        "5m"), p.stderr
+        "acached.sync.interval=soon: expected auto, never, 0 or a duration "
+        "such as 5m"), p.stderr
     cluster.fs("updateMount", "/s3", "--option", "acached.sync.interval=5m")
     assert "acached.sync.interval=5m" in cluster.fs("mount").stdout
     cluster.fs("updateMount", "/s3", "--unset", "acached.sync.interval")

@@ -29,8 +29,9 @@ static bool is_leased(void *owner ATTR_UNUSED, uint64_t dir)
 	return false;
 }
 
-static void recall(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static unsigned recall(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
 {
+	return 0;
 }
 
 static void use(const char *path)
@@ -42,13 +43,14 @@ static void use(const char *path)
 
 static void mount_as_job(bool recursive)
 {
-	const struct lease_holders holders = { is_leased, recall, NULL };
+	const struct lease_holders holders = { .exist = is_leased,
+					       .recall = recall };
 	const struct mount_option o = { .key = str("acached.sync.interval"),
 					.value = str("3s") };
 	struct term *t = term();
 
 	n_used = 0;
-	syncer_init(&t->syncer, &t->loader, &holders);
+	syncer_init(&t->syncer, &t->loader, &holders, true);
 	t->loader.o.mounts->env.is_job = true;
 	if (recursive)
 		fake_ufs_set_recursive(f.bucket);
@@ -85,7 +87,8 @@ static uint64_t work(int intervals)
 
 	for (int ms = 0; ms < intervals * INTERVAL_MS; ms += STEP_MS) {
 		for (size_t i = 0; i < n_used; i++)
-			syncer_note_lease(&term()->syncer, used[i]);
+			used_dirs_note_lease(&term()->syncer.used, used[i],
+					     true);
 		sim_run(f.loop, STEP_MS);
 	}
 	return n_lists() - before;
@@ -151,7 +154,8 @@ static void lookups_do_not_split_groups(void **state ATTR_UNUSED)
 	fake_ufs_set(f.bucket, &slow);
 	for (int i = 0; i < 200; i++) {
 		for (size_t j = 0; j < n_used; j++)
-			syncer_note_lease(&term()->syncer, used[j]);
+			used_dirs_note_lease(&term()->syncer.used, used[j],
+					     true);
 		snprintf(path, sizeof(path), "/data/%02d/f", i * 7 % 50);
 		assert_int_equal(stat_path(path, true), 0);
 	}
@@ -181,7 +185,7 @@ static void resume_with(int n)
 		used[n_used++] = f.id;
 		strcat(path, "/f");
 		assert_int_equal(stat_path(path, false), 0);
-		syncer_note_lease(&term()->syncer, used[i]);
+		used_dirs_note_lease(&term()->syncer.used, used[i], true);
 		sim_run(f.loop, 5);
 	}
 }
@@ -213,7 +217,7 @@ static void a_slowed_job_gets_a_sweep(void **state ATTR_UNUSED)
 		assert_int_equal(stat_path(path, false), 0);
 		used[i % 5] = f.id;
 		n_used = 5;
-		syncer_note_lease(&term()->syncer, f.id);
+		used_dirs_note_lease(&term()->syncer.used, f.id, true);
 		sim_run(f.loop, 300);
 	}
 	assert_int_equal(known_length("/data/299/f"), 2);

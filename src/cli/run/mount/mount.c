@@ -285,6 +285,16 @@ static int mount_call(struct cli *cli, const struct run_options *o)
 	return status;
 }
 
+/* A mountpoint with -o dataset sees no changes. */
+static const char *mount_default_refresh(const struct run_storage *s)
+{
+	if (s->writable)
+		return REFRESH;
+	return s->mount_options && strstr(s->mount_options, ",dataset,")
+		       ? NULL
+		       : "auto";
+}
+
 int mount_main(int argc, char **argv)
 {
 	static struct run_settings settings;
@@ -294,6 +304,7 @@ int mount_main(int argc, char **argv)
 			   .command = mount_usage() };
 	struct run_storage *s = o.storages;
 	char *folder;
+	int rv;
 
 	if (run_options_parse(&o, argc, argv, &cli.err))
 		return cli_misuse(&cli, "%s", cli.err.msg);
@@ -303,10 +314,10 @@ int mount_main(int argc, char **argv)
 	}
 	cli.quiet = o.quiet;
 	o.quiet = false; /* Each caller chooses for itself. */
-	o.default_refresh = REFRESH;
 	settings_isolate();
-	if (storages_resolve(&o, &cli.err) ||
-	    settings_load(&settings, &o, &cli.err))
+	rv = storages_resolve(&o, &cli.err);
+	o.default_refresh = mount_default_refresh(s);
+	if (rv || settings_load(&settings, &o, &cli.err))
 		return cli_misuse(&cli, "%s",
 				  without_prefix(cli.err.msg, "--ufs "));
 	o.settings = &settings;

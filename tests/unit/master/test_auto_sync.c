@@ -1,0 +1,374 @@
+/*
+ * Tests the default refreshes of a mount, and bounds their requests.  The test
+ * plays a client, which holds a lease on each directory in `held`.
+ */
+
+#include "master_fixture.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "master/metadata/own_options.h"
+#include "master/metadata/resolve.h"
+#include "master/metadata/sync_budget.h"
+#include "master/state/state.h"
+
+enum { MINUTE = 60000 };
+
+static struct {
+	struct map held;
+	bool is_idle, has_open_files, has_share;
+	uint64_t offers[4096];
+	size_t n_offers;
+} client;
+
+static struct term *term(void)
+{
+	return f.master.master->term;
+}
+
+static struct used_dirs *auto_sync(void)
+{
+	return &term()->syncer.used;
+}
+
+static bool is_held(void *owner ATTR_UNUSED, uint64_t dir)
+{
+	return map_get(&client.held, dir) != NULL;
+}
+
+static unsigned recall(void *owner, uint64_t dir)
+{
+	if (is_held(owner, dir) && client.is_idle)
+		client.offers[client.n_offers++] = dir;
+	return is_held(owner, dir);
+}
+
+static bool is_shared(void *owner, uint64_t dir)
+{
+	return client.has_share && is_held(owner, dir);
+}
+
+static void end_share(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+{
+	client.has_share = false;
+}
+
+static uint64_t requests(void)
+{
+	return n_lists() + n_stats();
+}
+
+/* Returns the number of requests to the storage. */
+static uint64_t run(uint64_t ms)
+{
+	const uint64_t before = requests();
+
+	for (uint64_t i = 0; i < ms; i += 1000) {
+		sim_run(f.loop, 1000);
+		while (client.n_offers) {
+			const uint64_t dir = client.offers[--client.n_offers];
+
+			used_dirs_note_offer(auto_sync(), dir,
+					     client.has_open_files);
+			if (!client.has_open_files && !client.has_share)
+				map_remove(&client.held, dir);
+		}
+	}
+	return requests() - before;
+}
+
+static int setup_client(void **state)
+{
+	memset(&client, 0, sizeof(client));
+	map_init(&client.held);
+	setup(state);
+	term()->o.syncs_new_mounts = true;
+	auto_sync()->holders =
+		(struct lease_holders){ is_held, recall, is_shared, end_share,
+					NULL };
+	fake_ufs_set_recursive(f.bucket);
+	return 0;
+}
+
+static int teardown_client(void **state)
+{
+	teardown(state);
+	map_close(&client.held);
+	return 0;
+}
+
+static struct inode_view known(const char *path)
+{
+	struct inode_view v;
+
+	assert_int_equal(resolve_known(&term()->loader, path, strlen(path), &v),
+			 0);
+	return v;
+}
+
+static void hold(const char *path)
+{
+	map_put(&client.held, known(path).id, &client);
+	used_dirs_note_lease(auto_sync(), known(path).id, true);
+}
+
+static void put_dirs(const char *stem, int dirs, int files)
+{
+	char path[64];
+
+	for (int i = 0; i < dirs * files; i++) {
+		snprintf(path, sizeof(path), "%s%03d/%05d", stem, i / files,
+			 i % files);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+}
+
+static void use_dirs(const char *stem, int dirs)
+{
+	char path[64];
+
+	for (int i = 0; i < dirs; i++) {
+		snprintf(path, sizeof(path), "/data/%s%03d", stem, i);
+		assert_int_equal(list(path), 0);
+		hold(path);
+	}
+}
+
+static void use_tree(int dirs, int files)
+{
+	put_dirs("c", dirs, files);
+	assert_int_equal(mount("/data"), 0);
+	use_dirs("c", dirs);
+}
+
+static uint64_t late_s(void)
+{
+	return syncer_numbers(&term()->syncer).late_ms / 1000;
+}
+
+static uint64_t length_of(const char *path)
+{
+	assert_int_equal(stat_path(path, false), 0);
+	return f.length;
+}
+
+static void used_directories_are_refreshed(void **state ATTR_UNUSED)
+{
+	use_tree(10, 3);
+	assert_int_equal(run(45000), 0);
+	fake_ufs_put(f.bucket, "c009/00000", 2);
+	assert_int_equal(run(15000), 10);
+	assert_int_equal(known("/data/c009/00000").length, 2);
+	assert_in_range(run(10 * MINUTE), 100, 120);
+	assert_int_equal(late_s(), 0);
+}
+
+/* As in ImageNet, a class takes two requests. */
+static void a_data_set_stays_within_the_budget(void **state ATTR_UNUSED)
+{
+	use_tree(60, 1100);
+	assert_in_range(run(2 * MINUTE), 100, 60 + 70);
+	assert_in_range(run(2 * MINUTE), 110, 124);
+}
+
+static void small_directories_go_first(void **state ATTR_UNUSED)
+{
+	put_dirs("small", 5, 3);
+	use_tree(300, 20);
+	use_dirs("small", 5);
+	for (uint64_t length = 2; length < 8; length++) {
+		fake_ufs_put(f.bucket, "small004/00000", length);
+		assert_in_range(run(MINUTE), 1, 70);
+		assert_int_equal(known("/data/small004/00000").length, length);
+	}
+}
+
+static void large_directories_get_their_turn(void **state ATTR_UNUSED)
+{
+	put_dirs("large", 1, 3000);
+	use_tree(100, 1);
+	use_dirs("large", 1);
+	fake_ufs_put(f.bucket, "large000/00000", 2);
+	assert_in_range(run(3 * MINUTE), 1, 60 + 130);
+	assert_int_equal(known("/data/large000/00000").length, 2);
+}
+
+static void beyond_the_budget_nothing_waits(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 900, .max_ms = 900 };
+	uint64_t began_ms;
+	char path[32];
+
+	use_tree(300, 1);
+	fake_ufs_set(f.bucket, &slow);
+	run(2 * MINUTE);
+	for (int i = 0; i < 300; i++) {
+		snprintf(path, sizeof(path), "/data/c%03d/00000", i);
+		began_ms = loop_now_ms(f.loop);
+		assert_int_equal(length_of(path), 1);
+		assert_in_range(loop_now_ms(f.loop) - began_ms, 0, 100);
+		sim_run(f.loop, 50);
+	}
+	assert_in_range(late_s(), 60, 90);
+
+	client.is_idle = true;
+	run(30000);
+	assert_int_equal(run(10 * MINUTE), 0);
+	assert_int_equal(late_s(), 0);
+}
+
+static void an_idle_mount_sends_nothing(void **state ATTR_UNUSED)
+{
+	use_tree(300, 1);
+	client.is_idle = true;
+	assert_int_equal(run(70000), 0);
+	assert_int_equal(client.held.used, 0);
+	assert_int_equal(run(10 * MINUTE), 0);
+	assert_int_equal(auto_sync()->dirs.used, 0);
+
+	fake_ufs_put(f.bucket, "c007/00000", 2);
+	assert_int_equal(length_of("/data/c007/00000"), 2);
+	fake_ufs_put(f.bucket, "c008/new", 2);
+	assert_int_equal(list("/data/c008"), 0);
+	assert_int_equal(f.n, 2);
+}
+
+static void an_open_file_is_no_use(void **state ATTR_UNUSED)
+{
+	use_tree(2, 1);
+	client.is_idle = client.has_open_files = true;
+	assert_int_equal(run(59000), 0);
+	assert_true(used_dirs_has_parked(auto_sync(), loop_now_ms(f.loop)));
+	assert_false(used_dirs_has_parked(auto_sync(), 0));
+	assert_int_equal(run(10 * MINUTE), 0);
+	used_dirs_wake(auto_sync());
+	assert_int_equal(run(1000), 2);
+	assert_false(used_dirs_has_parked(auto_sync(), loop_now_ms(f.loop)));
+}
+
+static void a_share_ends_only_when_it_is_idle(void **state ATTR_UNUSED)
+{
+	use_tree(3, 1);
+	client.has_share = true;
+	assert_in_range(run(5 * MINUTE), 15, 18);
+	assert_true(client.has_share);
+	client.is_idle = true;
+	run(MINUTE);
+	assert_false(client.has_share);
+	assert_int_equal(run(5 * MINUTE), 0);
+}
+
+static void names_without_a_listing_are_looked_up(void **state ATTR_UNUSED)
+{
+	put_dirs("c", 1, 3000);
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(length_of("/data/c000/02999"), 1);
+	assert_int_equal(known("/data/c000").complete_ms, 0);
+	hold("/data/c000");
+	fake_ufs_put(f.bucket, "c000/02999", 2);
+	assert_in_range(run(MINUTE), 1, 60);
+	assert_int_equal(known("/data/c000/02999").length, 2);
+}
+
+static void directories_need_no_lookup_until_they_are_gone(
+	void **state ATTR_UNUSED)
+{
+	struct inode_view v;
+
+	put_dirs("a/c", 3, 1);
+	assert_int_equal(mount("/data"), 0);
+	use_dirs("a/c", 3);
+	hold("/data");
+	assert_int_equal(known("/data").complete_ms, 0);
+	assert_int_equal(run(MINUTE), 3);
+	fake_ufs_remove(f.bucket, "a/c001/00000");
+	run(MINUTE);
+	assert_int_not_equal(
+		resolve_known(&term()->loader, "/data/a/c001/00000", 18, &v),
+		0);
+}
+
+static void only_one_use_waits_for_a_silent_storage(void **state ATTR_UNUSED)
+{
+	uint64_t began_ms;
+
+	use_tree(2, 1);
+	client.is_idle = true;
+	run(2 * MINUTE);
+	fake_ufs_hold(f.bucket, true);
+	began_ms = loop_now_ms(f.loop);
+	assert_int_equal(length_of("/data/c000/00000"), 1);
+	assert_int_equal(length_of("/data/c000/00000"), 1);
+	assert_int_equal(length_of("/data/c001/00000"), 1);
+	assert_in_range(loop_now_ms(f.loop) - began_ms, 2000, 2100);
+	fake_ufs_hold(f.bucket, false);
+}
+
+static bool is_auto(const char *path, const char *interval)
+{
+	const struct mount_option o = { .key = str("acached.sync.interval"),
+					.value = str(interval) };
+
+	assert_int_equal(mount_with(path, URI, &o, *interval != '\0'), 0);
+	return own_options_of(journal_namespace(term()->o.journal),
+			      known(path).mount)
+		.sync_is_auto;
+}
+
+static void a_mount_keeps_its_default(void **state ATTR_UNUSED)
+{
+	term()->o.syncs_new_mounts = false;
+	assert_false(is_auto("/old", ""));
+	term()->o.syncs_new_mounts = true;
+	assert_false(is_auto("/old", ""));
+	assert_true(is_auto("/old", "auto"));
+	assert_false(is_auto("/old", ""));
+
+	assert_false(is_auto("/new", "never"));
+	assert_true(is_auto("/new", ""));
+	assert_false(is_auto("/new", "1m"));
+}
+
+static void an_unmount_ends_the_refreshes(void **state ATTR_UNUSED)
+{
+	use_tree(100, 1);
+	run(MINUTE);
+	assert_int_equal(unmount("/data"), 0);
+	assert_int_equal(run(2 * MINUTE), 0);
+	assert_int_equal(auto_sync()->dirs.used, 0);
+}
+
+/* 100 stat calls a second, and a directory that takes more than a burst. */
+static void a_huge_directory_is_saved_for(void **state ATTR_UNUSED)
+{
+	struct sync_budget b;
+	int64_t cost;
+
+	sync_budget_init(&b, 0, true);
+	cost = sync_budget_listing(&b, 29999);
+	sync_budget_earn(&b, 239000, cost);
+	assert_false(sync_budget_spend(&b, cost, true));
+	assert_true(sync_budget_lasts(&b, sync_budget_listing(&b, 5999)));
+	assert_false(sync_budget_lasts(&b, sync_budget_listing(&b, 6000)));
+	sync_budget_earn(&b, 240000, cost);
+	assert_true(sync_budget_spend(&b, cost, true));
+	assert_int_equal(b.credit + b.saved, 0);
+}
+
+#define CLIENT(t) \
+	cmocka_unit_test_setup_teardown(t, setup_client, teardown_client)
+
+TEST_MAIN(CLIENT(used_directories_are_refreshed),
+	  CLIENT(a_data_set_stays_within_the_budget),
+	  CLIENT(small_directories_go_first),
+	  CLIENT(large_directories_get_their_turn),
+	  CLIENT(beyond_the_budget_nothing_waits),
+	  CLIENT(an_idle_mount_sends_nothing), CLIENT(an_open_file_is_no_use),
+	  CLIENT(a_share_ends_only_when_it_is_idle),
+	  CLIENT(names_without_a_listing_are_looked_up),
+	  CLIENT(directories_need_no_lookup_until_they_are_gone),
+	  CLIENT(only_one_use_waits_for_a_silent_storage),
+	  CLIENT(a_mount_keeps_its_default),
+	  CLIENT(an_unmount_ends_the_refreshes),
+	  CLIENT(a_huge_directory_is_saved_for))
