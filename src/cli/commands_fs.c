@@ -602,11 +602,18 @@ const struct cli_command cli_fs_commands[] = {
 	  EXIT_PATHS, persist_flags, 1, INT_MAX, cmd_persist },
 	{ "fs", "pin", "PATH [TIER...]", "protect cached data from eviction",
 	  "The command loads nothing; files are cached when they are read. "
-	  "It fails if all files below PATH would not fit into the cache. "
 	  "Pinned data is evicted only for a write that would otherwise fail, "
 	  "and free refuses to drop it without "
 	  "--force. If you name tiers (memory, ssd or hdd), the data is kept "
-	  "on those tiers.\n" POLICY_SCOPE,
+	  "on those tiers. The command lists the paths below PATH that unpin "
+	  "has excluded.\n"
+	  "If the files do not fit beside the other pins, the pin keeps those "
+	  "that are read first, up to their quota, and the command says how "
+	  "much. "
+	  "Such pins together keep at most two thirds of each worker's cache, "
+	  "and yield to writes and to pins that fit. "
+	  "Run the command again after the data set or the cache has changed "
+	  "its size.\n" POLICY_SCOPE,
 	  NULL, cli_no_flags, 1, 4, cmd_pin },
 	{ "fs", "prefetch", "[MOUNTPOINT]",
 	  "fetch files just before a program reads them",
@@ -782,8 +789,11 @@ const struct cli_command cli_fs_commands[] = {
 	  "for confirmation before it discards them.",
 	  NULL, unmount_flags, 1, 1, cmd_unmount },
 	{ "fs", "unpin", "PATH", "allow pinned data to be evicted again",
-	  "Removes the pin that was set on PATH with the pin command.", NULL,
-	  cli_no_flags, 1, 1, cmd_unpin },
+	  "Removes the pin that was set on PATH with the pin command, or "
+	  "excludes PATH from the pin of a parent directory. It also removes "
+	  "the exclusions below PATH that no pin covers. Pins below PATH stay, "
+	  "and the command lists them.",
+	  NULL, cli_no_flags, 1, 1, cmd_unpin },
 	{ "fs", "unsetTtl", "PATH", "remove the time to live (TTL) of a path",
 	  "Removes the TTL that was set on PATH with setTtl.", NULL,
 	  cli_no_flags, 1, 1, cmd_unset_ttl },

@@ -88,8 +88,10 @@ static const struct fault_kind {
 				   "worker", "cannot use a storage",
 				   "cannot use a storage" },
 	[FAULT_PIN_EVICTED] = { "pin_evicted",
-				"pin less with `acached fs unpin PATH`, remove "
-				"pinned files, or add cache space",
+				"run `acached fs pin PATH` again to keep only "
+				"a part, pin less with `acached fs unpin "
+				"PATH`, remove pinned files, or add cache "
+				"space",
 				"pin",
 				"has lost cached files to writes that had no "
 				"other space",

@@ -51,7 +51,29 @@ static json_t *pin_json(const struct rules *r)
 			json_array_append_new(tiers,
 					      json_string(tier_names[i].name));
 	json_object_set_new(pin, "tiers", tiers);
+	if (r->partial)
+		json_object_set_new(pin, "partial", json_true());
 	return pin;
+}
+
+void pin_result_json(json_t *o, const struct set_rule_reply *r)
+{
+	json_t *paths;
+
+	if (r->rules.partial) {
+		json_object_set_new(o, "needs", text_json_number(r->needs));
+		json_object_set_new(o, "keeps", text_json_number(r->keeps));
+	}
+	if (!r->n_exceptions)
+		return;
+	paths = json_array();
+	for (size_t i = 0; i < r->exceptions.n; i++)
+		json_array_append_new(paths,
+				      text_json(r->exceptions.at[i].ptr,
+						r->exceptions.at[i].len));
+	json_object_set_new(o, "exceptions", paths);
+	json_object_set_new(o, "exception_count",
+			    text_json_number(r->n_exceptions));
 }
 
 static json_t *copies_json(const struct rules *r)
@@ -76,7 +98,7 @@ json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by)
 	json_t *kinds[RULE_KINDS] = { 0 }, *all = json_object();
 	size_t i;
 
-	if (r->pinned)
+	if (r->pinned || r->partial)
 		kinds[RULE_PIN] = pin_json(r);
 	if (rules_have_replicas(r))
 		kinds[RULE_REPLICAS] = copies_json(r);

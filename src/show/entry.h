@@ -20,6 +20,10 @@ const char *cached_word(uint32_t cached);
 
 /* Returns whether a replication policy is set. */
 bool rules_have_replicas(const struct rules *r);
+/* Adds to `o` how much a partial pin keeps, and the paths below a pin or an
+ * unpin to which it does not apply. */
+void pin_result_json(json_t *o, const struct set_rule_reply *r);
+
 /* Returns an object with the members "pin", "copies", "ttl", "quota" and
  * "write_type", each only if that policy is set.  `ruled_by` is as in struct
  * stat_reply.  Unless it is empty, each member has a field "by" with the path

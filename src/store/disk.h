@@ -99,9 +99,9 @@ struct entry {
 	bool is_new;        /* Its first pages may still wait for the index. */
 	bool is_ours;       /* This process has created the file (sharing.c). */
 	bool is_damaged;
-	bool pinned, never; /* as struct store_rules has them */
-	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
-	uint8_t role;       /* enum store_role */
+	bool pinned, partial, kept, never; /* as in struct store_rules */
+	uint8_t purpose; /* enum store_purpose; STORE_FOR_READ once used */
+	uint8_t role;    /* enum store_role */
 	uint8_t tiers;
 	atomic_uchar opened; /* a stamp of residency.c */
 	atomic_uchar check;  /* enum check_state; it changes under the mutex */
@@ -121,6 +121,7 @@ struct entry {
 struct quota_group {
 	uint64_t id, quota;
 	uint64_t used;   /* bytes on disk */
+	uint64_t kept;   /* of them, by partial pins */
 	uint64_t lacked; /* the bytes of the last fill, if it was over the share
 			  */
 	struct evictor *evictor;
@@ -226,6 +227,8 @@ struct dir {
 	 * files pinned to this tier that lie in others. */
 	struct list first_to_go, to_come;
 	uint64_t first_to_go_bytes;
+	struct list kept; /* evict nodes of STORE_EVICTS_LAST, oldest first */
+	uint64_t kept_bytes;
 	uint64_t evicted_ms;  /* when space was last made by eviction */
 	struct map origins;   /* by a hash of their place */
 	struct buffer copied; /* ids, the latest last: see copied.c */
@@ -510,7 +513,8 @@ struct tier_space space_of_locked(const struct dir *d);
 struct space space_excess_locked(const struct dir *d);
 /* Evicts files, or recalls their grants, for up to `need`.  Does disk I/O. */
 void space_evict(struct dir *d, struct space need);
-/* Frees `need` on behalf of `n`, or unconditionally if `n` is NULL.  Returns 0,
+/* Frees `need` on behalf of `n`.  If `n` is NULL, it does so unconditionally,
+ * and falls back on the files that partial pins keep.  Returns 0,
  * ERR_NOT_ADMITTED, -ENOSPC if the victims are in use or granted, or -EAGAIN if
  * they are about to be released or removed.  Victims are put on `gone`, and
  * must be removed before the space is used.  The ids of grants to recall are
@@ -597,11 +601,16 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules);
 void rules_charge_locked(struct entry *e, uint64_t more);
 static inline bool rules_any(const struct entry *e)
 {
-	return e->pinned || e->never || e->member || e->max_replicas;
+	return e->pinned || e->partial || e->never || e->member ||
+	       e->max_replicas;
 }
 /* NULL: it has no quota. */
 struct quota_group *rules_group_locked(struct store *s,
 				       const struct store_rules *rules);
+/* Returns this worker's share of the quota, in bytes. */
+uint64_t rules_share_locked(const struct store *s, const struct quota_group *g);
+/* Has a partial pin keep a listed file, or stop keeping it. */
+void rules_set_kept_locked(struct entry *e, bool kept);
 /* Bytes that the group would have over its share with `more`. */
 uint64_t rules_over_locked(const struct store *s, const struct quota_group *g,
 			   uint64_t more);
@@ -610,6 +619,18 @@ bool rules_is_held_by_pin(const struct entry *e);
 /* Such a file is about to be evicted. */
 void rules_note_evicted_pin_locked(const struct entry *e);
 void rules_close(struct store *s);
+
+/* kept.c: `g` may be NULL. */
+/* Whether partial pins may keep `more` further bytes in `d`. */
+bool kept_has_room_locked(const struct dir *d, const struct quota_group *g,
+			  uint64_t more);
+/* Whether a file is kept whole or not at all. */
+bool kept_is_whole_locked(const struct dir *d, const struct quota_group *g,
+			  uint64_t size);
+/* Whether a partial pin is to keep the file, whether or not it does now. */
+bool kept_is_due_locked(const struct entry *e);
+/* Counts `more` bytes, which wrap around to subtract, for a kept file. */
+void kept_charge_locked(const struct entry *e, uint64_t more);
 
 /* use.c */
 #define USE_AGE_MAX ((uint64_t)UINT32_MAX) /* ms that are saved: 49 days */

@@ -29,6 +29,7 @@ libstore_a_SOURCES += %D%/drafts/draft_to_cache.c
 libstore_a_SOURCES += %D%/drafts/drafts.c %D%/drafts/drafts.h
 libstore_a_SOURCES += %D%/drafts/pieces.c %D%/drafts/pieces.h
 libstore_a_SOURCES += %D%/eviction/free_space.c %D%/eviction/free_space.h
+libstore_a_SOURCES += %D%/eviction/kept.c
 libstore_a_SOURCES += %D%/eviction/mapped.c %D%/eviction/mapped.h
 libstore_a_SOURCES += %D%/eviction/recency.c
 libstore_a_SOURCES += %D%/eviction/rules.c

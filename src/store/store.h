@@ -109,6 +109,9 @@ struct store_rules {
 	/* Whatever can go goes for it.  Only a draft with `evicts_pins` evicts
 	 * it. */
 	bool pinned;
+	/* Its pin did not fit, and keeps only some files (eviction/kept.c). */
+	bool partial;
+	bool kept; /* It is one of those.  Only the store sets this. */
 	/* It is not written, and goes before all others if it is here.  It
 	 * then has no pin and no quota. */
 	bool never;
@@ -327,6 +330,7 @@ enum store_eviction {
 	STORE_EVICTS_FIRST,
 	/* For a stale version that is still being read: do not evict it. */
 	STORE_EVICTS_NEVER,
+	STORE_EVICTS_LAST, /* for the store only: a partial pin keeps it */
 };
 void store_set_eviction(struct store *s, uint64_t file,
 			enum store_eviction eviction);
@@ -388,6 +392,7 @@ struct store_totals {
 	uint64_t withheld; /* of the capacity, to keep disk space free */
 	uint64_t files, granted;
 	uint64_t pinned;             /* bytes on disk */
+	uint64_t kept;               /* likewise, by partial pins */
 	uint64_t roles[STORE_ROLES]; /* files */
 	uint64_t replica_bytes;      /* of the local replicas */
 	uint64_t evictions, evicted_bytes, not_admitted;

@@ -149,6 +149,8 @@ enum journal_type journal_record_needs(const struct journal_record *r)
 	     i++)
 		if (r->persist.ends.at[i].result == PERSIST_OP_VANISHED)
 			return JOURNAL_finalize_0_10;
+	if (r->type == JOURNAL_rule && r->rule.rules.partial)
+		return JOURNAL_finalize_0_10;
 	if (r->type == JOURNAL_mount &&
 	    (options_set_modes(&r->mount.options) ||
 	     options_allow_scratch(&r->mount.options)))

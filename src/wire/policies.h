@@ -22,6 +22,9 @@
  * - `quota`: the cache bytes, over all workers, that everything below the
  *   directory `quota_dir` may use; 0 means no limit.
  * - `write_type`: an enum write_type.
+ * - `partial`: its pin did not fit into the cache, so workers keep only a part
+ *   of the files.  `pinned` is then false, since a worker of 0.9.0 would fill
+ *   its whole cache with them.
  */
 #define RULES(F)            \
 	F(bool, pinned)     \
@@ -33,7 +36,8 @@
 	F(bool, ttl_delete) \
 	F(u64, quota_dir)   \
 	F(u64, quota)       \
-	F(u32, write_type)
+	F(u32, write_type)  \
+	F(bool, partial)
 
 /* The kinds of policy.  For each kind, the most specific path wins. */
 enum rule_kind {
@@ -47,7 +51,7 @@ enum rule_kind {
 
 /* Bits of set_rule_request.given. */
 enum rule_given {
-	GIVEN_PIN = 1, /* pinned, tiers */
+	GIVEN_PIN = 1, /* pinned, tiers, partial */
 	GIVEN_MIN = 2,
 	GIVEN_MAX = 4, /* max, never */
 	GIVEN_TTL = 8, /* ttl_end_ms, ttl_delete */
@@ -65,6 +69,11 @@ enum rule_tiers { IN_MEMORY = 2, IN_SSD = 4, IN_HDD = 8 };
  * value of zero clears the policy.  `ttl_ms` gives the TTL relative to now, in
  * place of rules.ttl_end_ms.  The reply has the resulting effective policies.
  *
+ * The leader decides whether a pin is `partial`.  It then replies with the
+ * bytes that the pin `needs`, the most that it `keeps`, and the number of other
+ * partial pins `sharing` that space.  After a pin, `exceptions` has some of the
+ * `n_exceptions` excluded paths below it.  After an unpin, it has the pins.
+ *
  * Fails with -ENOENT if the path does not exist, and with -EINVAL or -ENOSPC
  * and an explanation if the policy cannot be applied.
  */
@@ -74,4 +83,10 @@ enum rule_tiers { IN_MEMORY = 2, IN_SSD = 4, IN_HDD = 8 };
 	F(u32, given)       \
 	F(rules, rules)     \
 	F(u64, ttl_ms)
-#define SET_RULE_REPLY(F) F(rules, rules)
+#define SET_RULE_REPLY(F)          \
+	F(rules, rules)            \
+	F(u64, needs)              \
+	F(u64, keeps)              \
+	F(u32, sharing)            \
+	F(bytes_array, exceptions) \
+	F(u32, n_exceptions)

@@ -31,7 +31,7 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 		if (!store_set_rules(w->env.store, req->ids.at[i], &rules))
 			continue;
 		reply.files++;
-		if (rules.pinned)
+		if (rules.pinned || rules.partial)
 			replicas_update_role(&w->replicas, req->ids.at[i]);
 	}
 	saves_note_moved(&w->drafts.saves, req->ids);

@@ -125,11 +125,14 @@ static void on_rule(struct api_request *req, int code, const void *reply)
 {
 	const schema_bytes_array no_paths = { NULL, 0 };
 	const struct set_rule_reply *policy = reply;
+	json_t *o = NULL;
 
-	finish_action(req, code,
-		      code ? NULL
-			   : json_pack("{s:o}", "rules",
-				       rules_json(&policy->rules, &no_paths)));
+	if (!code) {
+		o = json_pack("{s:o}", "rules",
+			      rules_json(&policy->rules, &no_paths));
+		pin_result_json(o, policy);
+	}
+	finish_action(req, code, o);
 }
 
 static void pin_path(struct api_request *req, int code,

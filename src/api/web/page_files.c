@@ -164,6 +164,9 @@ static void add_rules(struct web_page *p, const json_t *e)
 		"policy on <a "
 		"href=\"/files?path={rules.pin.by:url}\">{rules.pin.by:name}</"
 		"a>");
+	add_detail_row(
+		p, e, "rules.pin.partial",
+		"Kept<td>in part, since the pin does not fit into the cache");
 	add_detail_row(p, e, "rules.copies",
 		       "Replicas<td>at least {rules.copies.min}, at most "
 		       "{rules.copies.max}");

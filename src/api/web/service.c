@@ -40,7 +40,8 @@ const struct web_route web_routes[] = {
 	  .done = "Freed. The path may still appear as cached for a few "
 		  "seconds." },
 	{ "pin", USER_ADMIN, route_pin,
-	  .done = "Pinned. Cached data of this path will not be evicted." },
+	  .done = "Pinned. Cached data of this path is kept, or a part of it "
+		  "if it does not fit." },
 	{ "unpin", USER_ADMIN, route_pin, .done = "Unpinned." },
 	{ "persist", USER_ADMIN, route_persist,
 	  .done = "Persisting has started and continues in the background." },

@@ -51,7 +51,8 @@ static int on_ls_entry(void *arg, const struct dirent *e, const char *path)
 {
 	struct ls *ls = arg;
 
-	if (cli_flag(ls->cli, 'p') && !ls->walk.rules.pinned)
+	if (cli_flag(ls->cli, 'p') && !ls->walk.rules.pinned &&
+	    !ls->walk.rules.partial)
 		return 0;
 	if (ls->cli->json)
 		cli_print_item(ls->cli, dirent_json(e, &ls->walk.rules, path));

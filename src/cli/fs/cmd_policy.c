@@ -20,21 +20,70 @@ struct policy_command {
 	struct cli *cli;
 	const char *path;
 	struct client_rule rule;
+	void (*done)(const struct policy_command *s);
 };
 
-/* With --json, prints the path and the policies that now apply to it. */
+/* Says how much a pin that does not fit keeps. */
+static void print_partial(const struct policy_command *s,
+			  const struct set_rule_reply *r)
+{
+	char keeps[32], needs[32];
+
+	text_size(keeps, sizeof(keeps), r->keeps);
+	text_size(needs, sizeof(needs), r->needs);
+	fprintf(s->cli->out,
+		"%s does not fit into the cache, so the pin keeps up to %s of "
+		"its %s.\n",
+		TEXT_PATH(s->path), keeps, needs);
+	if (r->sharing)
+		cli_warn(s->cli,
+			 "it shares that space with %u other %s not fit, and "
+			 "the files that are read first stay: divide the space "
+			 "with `acached fs setQuota`",
+			 r->sharing,
+			 r->sharing == 1 ? "pin that does" : "pins that do");
+}
+
+/* Lists the paths below a pin or an unpin to which it does not apply. */
+static void warn_of_exceptions(const struct policy_command *s,
+			       const struct set_rule_reply *r)
+{
+	const bool pins = s->rule.rules.pinned;
+	const char *state = pins ? "excluded" : "pinned";
+
+	for (size_t i = 0; i < r->exceptions.n; i++)
+		cli_warn(s->cli, "%s stays %s: %s",
+			 TEXT_SHOWN(r->exceptions.at[i]), state,
+			 pins ? "pin it to include it"
+			      : "it has its own pin, so unpin it too");
+	if (r->n_exceptions > r->exceptions.n)
+		cli_warn(s->cli,
+			 "%zu more paths stay %s: `acached fs ls -R -p` lists "
+			 "all that is pinned",
+			 r->n_exceptions - r->exceptions.n, state);
+}
+
+/* Confirms the change.  With --json, prints the path and the policies that now
+ * apply to it. */
 static int on_policy_set(void *arg, const void *reply)
 {
 	const struct set_rule_reply *r = reply;
 	const schema_bytes_array no_origins = { NULL, 0 };
 	const struct policy_command *s = arg;
+	json_t *o;
 
-	if (!s->cli->json)
+	if (!s->cli->json) {
+		s->done(s);
+		if (r->rules.partial && s->rule.rules.pinned)
+			print_partial(s, r);
+		warn_of_exceptions(s, r);
 		return 0;
-	return cli_print_json(
-		s->cli, json_pack("{s:o, s:o}", "path",
-				  text_json(s->path, strlen(s->path)), "rules",
-				  rules_json(&r->rules, &no_origins)));
+	}
+	o = json_pack("{s:o, s:o}", "path", text_json(s->path, strlen(s->path)),
+		      "rules", rules_json(&r->rules, &no_origins));
+	if (s->rule.given & GIVEN_PIN)
+		pin_result_json(o, r);
+	return cli_print_json(s->cli, o);
 }
 
 /* Sets `rule` on the path `arg`.  Without --json, `done` prints the
@@ -43,7 +92,7 @@ static int set_policy(struct cli *cli, const char *arg,
 		      const struct client_rule *rule,
 		      void (*done)(const struct policy_command *s))
 {
-	struct policy_command s = { .cli = cli, .rule = *rule };
+	struct policy_command s = { .cli = cli, .rule = *rule, .done = done };
 	char *path;
 	int rv = cli_path(cli, arg, &path);
 
@@ -53,8 +102,6 @@ static int set_policy(struct cli *cli, const char *arg,
 	rv = cli_call(cli, client_set_rule(&s.rule), on_policy_set, &s);
 	if (rv)
 		rv = cli_failed_at(cli, arg);
-	else if (!cli->json)
-		done(&s);
 	free(path);
 	return rv;
 }

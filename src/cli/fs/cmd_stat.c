@@ -105,7 +105,7 @@ static void print_old(struct cli *cli, const struct stat_reply *r)
 		"lastModificationTimesMs=%lld, owner=%s",
 		(unsigned long long)a->length,
 		(unsigned long long)r->block_size, is_dir,
-		r->rules.pinned ? "true" : "false",
+		r->rules.pinned || r->rules.partial ? "true" : "false",
 		is_stored ? "true" : "false",
 		(long long)time_ns_in(a->mtime_ns, TIME_NS_MS),
 		text_user(a->uid));

@@ -51,8 +51,12 @@ void rules_print(struct cli *cli, const struct rules *r,
 {
 	char text[40];
 
-	if (r->pinned) {
-		fprintf(cli->out, "%-12s%s", "pinned:", r->tiers ? "" : "yes");
+	if (r->pinned || r->partial) {
+		fprintf(cli->out, "%-12s", "pinned:");
+		if (r->partial)
+			fputs(r->tiers ? "in part, " : "in part", cli->out);
+		else if (!r->tiers)
+			fputs("yes", cli->out);
 		print_tiers(cli, r->tiers);
 		end_rule(cli, ruled_by, RULE_PIN, path);
 	}

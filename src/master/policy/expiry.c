@@ -86,7 +86,8 @@ static bool file_expires(struct drop_below *d, const struct inode_view *v)
 	    namespace_rules(tree(e), v->id, &rules))
 		return false;
 	return by[RULE_TTL] == e->root &&
-	       (!rules.pinned || by[RULE_PIN] == e->ruled_by[RULE_PIN]);
+	       ((!rules.pinned && !rules.partial) ||
+		by[RULE_PIN] == e->ruled_by[RULE_PIN]);
 }
 
 /* For a missed expiry: the TTL, and any pin on the same path, are already gone.
@@ -99,7 +100,7 @@ static bool file_has_expired(struct drop_below *d, const struct inode_view *v)
 
 	return !namespace_ruled_by(tree(e), v->id, by) &&
 	       !namespace_rules(tree(e), v->id, &rules) && !rules.pinned &&
-	       by[RULE_TTL] == e->ruled_by[RULE_TTL];
+	       !rules.partial && by[RULE_TTL] == e->ruled_by[RULE_TTL];
 }
 
 static void on_missed_dropped(struct drop_below *d)

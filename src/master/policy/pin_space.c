@@ -14,6 +14,11 @@
 #define ESTIMATE_MS  3600000
 #define PATH_SIZE    16384
 
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
 static const struct namespace *tree(const struct pin_space *p)
 {
 	return journal_namespace(p->journal);
@@ -26,12 +31,54 @@ static uint64_t bytes_of(const struct inode_view *v, const struct rules *r)
 	return v->length * (r->min ? r->min : 1);
 }
 
+/* Whether an existing pin counts against the tiers of the new one. */
+static bool competes(const struct pin_space *p, const struct rules *r)
+{
+	return !p->tiers || (r->tiers && !(r->tiers & ~p->tiers));
+}
+
+/* Returns how many of `bytes` the quota of a file still has room for. */
+static uint64_t take_quota(struct pin_space *p, const struct rules *r,
+			   uint64_t bytes)
+{
+	uint64_t *taken;
+
+	if (!r->quota)
+		return bytes;
+	taken = map_get(&p->quotas, r->quota_dir);
+	if (!taken) {
+		taken = mem_alloc(sizeof(*taken));
+		map_put(&p->quotas, r->quota_dir, taken);
+	}
+	bytes = least(bytes, r->quota - least(*taken, r->quota));
+	*taken += bytes;
+	return bytes;
+}
+
+/* Counts a file at or below the path.  A more specific pin or exclusion keeps
+ * it out of the new pin. */
+static void count_file(struct pin_space *p, const struct inode_view *v)
+{
+	uint64_t by[RULE_KINDS], bytes;
+	struct rules rules;
+
+	if (namespace_rules(tree(p), v->id, &rules) ||
+	    namespace_ruled_by(tree(p), v->id, by))
+		return;
+	bytes = bytes_of(v, &rules);
+	if (by[RULE_PIN] == p->root_pin) {
+		p->below += bytes;
+		p->within_quotas += take_quota(p, &rules, bytes);
+	} else if (rules.pinned && competes(p, &rules)) {
+		p->pinned += bytes;
+	}
+}
+
 /* Adds a slice of the files below the path.  Returns false if it has to wait
  * for a listing. */
 static bool count_below(struct pin_space *p)
 {
 	struct inode_view v;
-	struct rules rules;
 	unsigned i;
 	int rv;
 
@@ -45,16 +92,10 @@ static bool count_below(struct pin_space *p)
 			return true;
 		}
 		/* If a listing fails, the entries already known are counted. */
-		if (rv == 1 && namespace_rules(tree(p), v.id, &rules) == 0)
-			p->below += bytes_of(&v, &rules);
+		if (rv == 1)
+			count_file(p, &v);
 	}
 	return true;
-}
-
-/* Whether an existing pin counts against the tiers of the new one. */
-static bool competes(const struct pin_space *p, const struct rules *r)
-{
-	return !p->tiers || (r->tiers && !(r->tiers & ~p->tiers));
 }
 
 /* Advances to the next policy, and starts a walk if it pins a path that is not
@@ -68,6 +109,7 @@ static bool next_pin(struct pin_space *p)
 
 	if (!namespace_next_ruled(tree(p), &p->at, &r))
 		return p->at != 0;
+	p->partial_pins += r.partial && strcmp(r.path, p->path) != 0;
 	if (r.pinned &&
 	    (strncmp(r.path, p->path, len) != 0 ||
 	     (r.path[len] && r.path[len] != '/')) &&
@@ -128,6 +170,7 @@ static void on_listed(struct tree_walk *w)
 static void count_slice(struct task *task)
 {
 	struct pin_space *p = container_of(task, struct pin_space, slice);
+	const struct map_slot *slot;
 	bool estimated;
 
 	p->posted = false;
@@ -147,7 +190,13 @@ static void count_slice(struct task *task)
 		*p->estimate =
 			(struct pin_estimate){ p->pinned, loop_now_ms(p->loop) +
 								  ESTIMATE_MS };
-	p->estimate->bytes += p->below;
+	if (p->below + p->pinned <= p->capacity || !p->capacity)
+		p->estimate->bytes += p->below;
+	else /* The old pin of the path stays if the new one is refused. */
+		p->estimate->until_ms = 0;
+	for (size_t at = 0; (slot = map_next(&p->quotas, &at));)
+		free(slot->value);
+	map_close(&p->quotas);
 	subtree_end(&p->old);
 	free(p->path);
 	p->done(p);
@@ -155,7 +204,7 @@ static void count_slice(struct task *task)
 
 void pin_space_measure(struct pin_space *p, const struct inode_view *root)
 {
-	struct rules rules = { 0 };
+	uint64_t by[RULE_KINDS];
 	ssize_t n;
 
 	p->path = mem_alloc(PATH_SIZE);
@@ -163,6 +212,8 @@ void pin_space_measure(struct pin_space *p, const struct inode_view *root)
 	if (n < 0)
 		p->path[0] = '\0';
 	p->root = root->id;
+	if (namespace_ruled_by(tree(p), root->id, by) == 0)
+		p->root_pin = by[RULE_PIN];
 	p->new = (struct tree_walk){
 		.loader = p->loader,
 		.recursive = true,
@@ -171,10 +222,18 @@ void pin_space_measure(struct pin_space *p, const struct inode_view *root)
 	if (S_ISDIR(root->mode)) {
 		p->counting = true;
 		tree_walk_start(&p->new, root->id);
-	} else if (namespace_rules(tree(p), root->id, &rules) == 0) {
-		p->below = bytes_of(root, &rules);
+	} else {
+		count_file(p, root);
 	}
 	schedule_slice(p);
+}
+
+/* The two thirds are those of store/eviction/kept.c. */
+uint64_t pin_space_keeps(const struct pin_space *p)
+{
+	const uint64_t left = p->capacity - least(p->pinned, p->capacity);
+
+	return least(p->within_quotas, least(left, p->capacity / 3 * 2));
 }
 
 uint64_t pin_capacity(const struct workers *w, uint32_t tiers)

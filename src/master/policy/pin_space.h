@@ -3,14 +3,16 @@
  *
  * It sums the bytes below the path, listing directories from the storage where
  * needed, and the bytes that are already pinned elsewhere.  Each file counts
- * once per replica.  The work is spread over iterations of the master's loop.
+ * once per replica.  Partial pins count for nothing, because they yield to the
+ * new one.  The work is spread over iterations of the master's loop.
  *
  * The walk over the other pins ends after 10,000 inodes if a recent measurement
- * shows that there is enough space.  A pin is never refused on the basis of
- * that estimate.
+ * shows that there is enough space.  A pin is never made partial on the basis
+ * of that estimate.
  */
 #pragma once
 
+#include "base/map.h"
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/subtree.h"
 #include "master/metadata/tree_walk.h"
@@ -34,13 +36,17 @@ struct pin_space {
 	/* Called once, never before pin_space_measure() returns. */
 	void (*done)(struct pin_space *p);
 
-	/* The result: bytes below the path, and bytes pinned elsewhere. */
+	/* The result: bytes that the pin covers, and bytes of other pins. */
 	uint64_t below, pinned;
+	uint64_t within_quotas; /* of `below` */
+	uint32_t partial_pins;  /* others; exact only if the pin does not fit */
 
 	/* private */
 	unsigned slices; /* of the walk over the other pins */
 	char *path;
 	uint64_t root;
+	uint64_t root_pin; /* the inode whose pin policy applies to it, or 0 */
+	struct map quotas; /* directory -> uint64_t, the bytes counted */
 	struct tree_walk new;
 	bool counting; /* `below` is being summed */
 	uint64_t at;   /* cursor in the policies */
@@ -52,6 +58,9 @@ struct pin_space {
 
 /* The caller's fields are set, the others zero. */
 void pin_space_measure(struct pin_space *p, const struct inode_view *root);
+
+/* For a measured pin that does not fit, the most bytes that it keeps. */
+uint64_t pin_space_keeps(const struct pin_space *p);
 
 /* The total capacity of these tiers on the live workers, in bytes. */
 uint64_t pin_capacity(const struct workers *w, uint32_t tiers);

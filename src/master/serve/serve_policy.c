@@ -3,14 +3,17 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "base/size.h"
+#include "core/namespace/format.h"
 #include "core/namespace/policy/rules.h"
 #include "master/policy/pin_space.h"
 #include "master/serve/serve.h"
 
-#define TTL_MAX_MS (UINT64_C(100) * 366 * 86400 * 1000)
+#define TTL_MAX_MS     (UINT64_C(100) * 366 * 86400 * 1000)
+#define EXCEPTIONS_MAX 100 /* paths in a reply */
 
 struct rule_op {
 	struct term *term;
@@ -18,6 +21,7 @@ struct rule_op {
 	const struct set_rule_request *req;
 	struct resolve resolve;
 	struct pin_space space;
+	bool is_partial; /* The pin does not fit. */
 	struct journal_req journal;
 };
 
@@ -46,11 +50,46 @@ static void reject_replica_limits(const struct rule_op *op)
 		 now.min, now.max);
 }
 
+static int by_path(const void *a, const void *b)
+{
+	return strcmp(((const schema_bytes *)a)->ptr,
+		      ((const schema_bytes *)b)->ptr);
+}
+
+/* `id` is that of the path, or 0 if it does not exist. */
+static void reply_with_rules(const struct rule_op *op, uint64_t id)
+{
+	const struct set_rule_request *req = op->req;
+	schema_bytes exceptions[EXCEPTIONS_MAX];
+	struct set_rule_reply reply = { .exceptions.at = exceptions };
+	char *paths[EXCEPTIONS_MAX];
+	size_t n;
+
+	/* If this is a retry, the path may have been removed meanwhile. */
+	if (id && namespace_rules(tree(op), id, &reply.rules))
+		reply.rules = (struct rules){ 0 };
+	if (op->is_partial) {
+		reply.needs = op->space.below;
+		reply.keeps = pin_space_keeps(&op->space);
+		reply.sharing = op->space.partial_pins;
+	}
+	if (req->given & GIVEN_PIN)
+		reply.n_exceptions = namespace_pins_below(
+			tree(op), &req->path, !req->rules.pinned, paths,
+			EXCEPTIONS_MAX);
+	for (n = 0; n < reply.n_exceptions && n < EXCEPTIONS_MAX; n++)
+		exceptions[n] = (schema_bytes){ paths[n], strlen(paths[n]) };
+	qsort(exceptions, n, sizeof(*exceptions), by_path);
+	reply.exceptions.n = n;
+	rpc_reply(op->call, &reply);
+	while (n)
+		free(paths[--n]);
+}
+
 static void on_rule_set(struct journal_req *journal,
 			const struct namespace_result *res)
 {
 	struct rule_op *op = container_of(journal, struct rule_op, journal);
-	struct set_rule_reply reply = { 0 };
 
 	if (op->req->given &
 	    (GIVEN_MIN | GIVEN_MAX)) /* pins change their size */
@@ -66,11 +105,8 @@ static void on_rule_set(struct journal_req *journal,
 			 "parent directory");
 	else if (res->code)
 		rpc_fail(op->call, res->code, "%s", err_text(res->code));
-	/* If this is a retry, the path may have been removed meanwhile. */
-	else if (!res->id || !namespace_rules(tree(op), res->id, &reply.rules))
-		rpc_reply(op->call, &reply);
 	else
-		rpc_reply(op->call, &(struct set_rule_reply){ 0 });
+		reply_with_rules(op, res->id);
 	free(op);
 }
 
@@ -85,32 +121,41 @@ static void submit_rule(struct rule_op *op)
 	};
 	const struct term *t = op->term;
 
+	r.rule.rules.partial = op->is_partial;
+	r.rule.rules.pinned &= !op->is_partial;
 	r.rule.rules.ttl_end_ms =
 		req->ttl_ms ? t->o.wall_ms(t->o.owner) + req->ttl_ms : 0;
 	journal_submit(t->o.journal, &r, &op->journal, on_rule_set);
 }
 
-/* Rejects a pin that does not fit.  Without live workers the capacity is
- * unknown, and the pin is accepted. */
+/* A pin that does not fit becomes partial, which needs FORMAT_0_10.  Without
+ * live workers the capacity is unknown, and the pin is whole. */
 static void on_space_measured(struct pin_space *space)
 {
 	struct rule_op *op = container_of(space, struct rule_op, space);
 	const struct workers *w = &op->term->workers;
-	const uint64_t capacity = pin_capacity(w, space->tiers);
 	char below[32], pinned[32], has[32];
 
-	if (!w->n_live || space->below + space->pinned <= capacity) {
+	space->capacity = pin_capacity(w, space->tiers);
+	op->is_partial =
+		w->n_live && space->below + space->pinned > space->capacity;
+	/* Tiers that no worker has can keep nothing. */
+	if (!op->is_partial ||
+	    (space->capacity && namespace_has_format(tree(op), FORMAT_0_10))) {
 		submit_rule(op);
 		return;
 	}
 	text_size(below, sizeof(below), space->below);
 	text_size(pinned, sizeof(pinned), space->pinned);
-	text_size(has, sizeof(has), capacity);
+	text_size(has, sizeof(has), space->capacity);
 	rpc_fail(op->call, -ENOSPC,
 		 "not enough cache space: the pin needs %s, %s are already "
 		 "pinned, and the "
-		 "workers have %s%s",
-		 below, pinned, has, space->tiers ? " in these tiers" : "");
+		 "workers have %s%s; %s",
+		 below, pinned, has, space->tiers ? " in these tiers" : "",
+		 space->capacity ? "to pin a part, finalize the upgrade with "
+				   "`acached admin upgrade finalize`"
+				 : "name other tiers, or add cache space");
 	free(op);
 }
 

@@ -333,8 +333,8 @@ static bool has_rules(const struct policy_updater *u, uint64_t file)
 	struct rules r;
 
 	return !namespace_rules(tree(u), file, &r) &&
-	       (r.pinned || r.min || r.max || r.never || r.ttl_end_ms ||
-		r.quota);
+	       (r.pinned || r.partial || r.min || r.max || r.never ||
+		r.ttl_end_ms || r.quota);
 }
 
 /* Queues all these files, or only those that have policies. */

@@ -26,6 +26,7 @@ struct fill {
 	struct entry *entry;
 	struct space room; /* kept for it */
 	bool is_new, pinned, never;
+	bool is_kept;              /* by a partial pin, in `dir` */
 	bool was_empty;            /* The entry had no page at the start. */
 	size_t data_bytes;         /* of the request, without its holes */
 	struct quota_group *group; /* NULL: it has no quota */
@@ -73,6 +74,7 @@ static void make_entry_locked(struct fill *f)
 	e->may_cut = true;
 	use_begin_locked(e, f->req->mount, &f->req->place, f->req->purpose);
 	rules_put_locked(e, &f->req->rules);
+	e->kept = f->is_kept;
 	dir_add_locked(e);
 	f->entry = e;
 }
@@ -82,6 +84,21 @@ static bool in_parts(const struct store_req *req)
 	return req->len < req->file_size;
 }
 
+/* Whether a partial pin would keep a new file in `d`. */
+static bool would_keep_locked(const struct fill *f, const struct dir *d)
+{
+	const struct store_req *req = f->req;
+	uint64_t bytes = room_for_locked(f, d).bytes;
+
+	if (!req->rules.partial || req->spare_space_only ||
+	    store_is_replica(req->file) ||
+	    !tiers_allow(req->rules.tiers, d->tier))
+		return false;
+	if (kept_is_whole_locked(d, f->group, req->file_size))
+		bytes += req->file_size - req->len;
+	return kept_has_room_locked(d, f->group, bytes);
+}
+
 /* In that directory: as space_make_locked(), within the quota that counts the
  * file.  What is pinned comes in place of all that can go, also if its group
  * has more than its share then. */
@@ -89,11 +106,14 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 			  const struct evict_need *n, struct list *gone,
 			  struct buffer *ask)
 {
+	const struct evict_need all = space_forced(d->store);
 	struct quota_group *g = f->group;
 	uint64_t over;
 	int rv;
 
 	f->dir = d;
+	if (f->is_new)
+		f->is_kept = would_keep_locked(f, d);
 	f->room = room_for_locked(f, d);
 	if (store_is_replica(f->req->file))
 		return replicas_make_room_locked(d, g, n, f->room, gone, ask);
@@ -104,6 +124,8 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 	if (f->req->spare_space_only)
 		return over ? ERR_NOT_ADMITTED
 			    : space_make_spare_locked(d, n, f->room, gone, ask);
+	if (f->is_kept && f->req->purpose != STORE_FOR_PRELOAD)
+		n = &all;
 	n = f->pinned ? NULL : n;
 	if (g && f->req->purpose != STORE_FOR_PRELOAD)
 		g->lacked = over ? f->room.bytes : 0;
@@ -129,6 +151,21 @@ static int find_pinned_room_locked(struct store *s, struct fill *f,
 	return rv;
 }
 
+/* Returns the directory in which a partial pin would keep a new file: `first`,
+ * or else the slowest one.  Returns NULL if there is none. */
+static struct dir *keeping_dir_locked(const struct fill *f, struct dir *first)
+{
+	struct store *s = first->store;
+	struct dir *d = first;
+
+	for (enum tier t = N_TIERS - 1; !d || !would_keep_locked(f, d); t--) {
+		if (t < TIER_FASTEST)
+			return NULL;
+		d = tiers_home_locked(s, f->req->file, t);
+	}
+	return d;
+}
+
 /* A new file goes where there is room; if there is none, to where the policy
  * makes some, in the slowest tier first.  What came up here earlier may be
  * worth least, when the files that there are are others by now. */
@@ -138,7 +175,7 @@ static int find_room_locked(struct store *s, struct fill *f,
 {
 	const struct store_req *req = f->req;
 	int rv = -ENOSPC, first = 0;
-	struct dir *d;
+	struct dir *d, *keeping;
 	enum tier t;
 
 	d = tiers_place_locked(s, req, in_parts(req));
@@ -146,6 +183,10 @@ static int find_room_locked(struct store *s, struct fill *f,
 		return rv;
 	if (f->pinned)
 		return find_pinned_room_locked(s, f, d, gone, ask);
+	keeping = req->rules.partial ? keeping_dir_locked(f, d) : NULL;
+	if (keeping && keeping != d &&
+	    !try_dir_locked(f, keeping, n, gone, ask))
+		return 0;
 	first = rv = try_dir_locked(f, d, n, gone, ask);
 	if (store_is_replica(req->file))
 		return rv;
@@ -209,6 +250,21 @@ static void report_fill_locked(const struct fill *f, uint64_t now_ms)
 		rules_read_locked(f->entry, &fill);
 }
 
+static int grow_locked(struct fill *f, struct entry *e,
+		       const struct evict_need *n, struct list *gone,
+		       struct buffer *ask)
+{
+	f->dir = e->dir;
+	f->room = room_for_locked(f, e->dir);
+	if (e->kept && !kept_has_room_locked(e->dir, f->group, f->room.bytes)) {
+		if (!kept_is_whole_locked(e->dir, f->group, e->size))
+			return ERR_NOT_ADMITTED;
+		rules_set_kept_locked(e, false);
+	}
+	f->is_kept = e->kept;
+	return try_dir_locked(f, e->dir, n, gone, ask);
+}
+
 /* The room is charged at once, but may be used only when `gone` has gone.  1 if
  * there is nothing to do. */
 static int begin_locked(struct store *s, struct fill *f, struct list *gone,
@@ -241,7 +297,7 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 		return ERR_NOT_ADMITTED;
 	f->is_new = !e;
 	if (e)
-		rv = try_dir_locked(f, e->dir, &n, gone, ask);
+		rv = grow_locked(f, e, &n, gone, ask);
 	else if (f->spares_idle)
 		rv = ERR_NOT_ADMITTED;
 	else

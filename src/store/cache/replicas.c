@@ -162,7 +162,7 @@ static bool walk_may_find_locked(const struct store_walk *w)
 
 	if (w->kind == STORE_WALK_LOCAL)
 		return local > 0;
-	return t->pinned ||
+	return t->pinned || t->kept ||
 	       t->roles[STORE_PRIMARY] + local < w->store->files.used;
 }
 
@@ -171,7 +171,7 @@ static bool walk_finds(const struct store_walk *w, const struct entry *e)
 	if (e->role == STORE_LOCAL_REPLICA)
 		return w->kind == STORE_WALK_LOCAL;
 	return w->kind == STORE_WALK_ROLES &&
-	       (e->pinned || e->role != STORE_PRIMARY);
+	       (e->pinned || e->partial || e->role != STORE_PRIMARY);
 }
 
 bool store_walk_next(struct store_walk *w, uint64_t *files, size_t max,

@@ -241,6 +241,10 @@ static void fit(struct dir *d)
 	rv = space_make_locked(d, NULL, (struct space){ 0 }, &gone, &ask);
 	while (rv && (n = space_victim_locked(d, NULL)))
 		dir_doom_locked(entry_of(n), &gone);
+	while (rv && !list_empty(&d->kept))
+		dir_doom_locked(
+			container_of(d->kept.next, struct entry, node.link),
+			&gone);
 	dir_remove_all(&gone);
 	buffer_close(&ask);
 	if (rv)
@@ -310,6 +314,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	atomic_init(&d->may_not_wait, true);
 	list_init(&d->entries);
 	list_init(&d->first_to_go);
+	list_init(&d->kept);
 	list_init(&d->to_come);
 	list_init(&d->doomed);
 	list_init(&d->recency.timer.link);

@@ -46,8 +46,8 @@ enum { FILLED = 1, REMOVED, CLEAN, STARTED, RULES, KEY };
 
 /* Flags of RULES, whose `size` is the group, `used` its quota, and `first` the
  * limit on replicas.  It comes before the first FILLED of its file too, so that
- * no crash parts them. */
-enum { PINNED = 1, NEVER = 2 };
+ * no crash parts them.  Release 0.9.0 ignores PARTIAL and KEPT. */
+enum { PINNED = 1, NEVER = 2, PARTIAL = 4, KEPT = 8 };
 
 struct record {
 	uint32_t magic;
@@ -115,6 +115,8 @@ static void queue_rules(struct buffer *b, const struct entry *e)
 	r = (struct record){
 		.kind = RULES,
 		.flags = (uint8_t)((rules.pinned ? PINNED : 0) |
+				   (rules.partial ? PARTIAL : 0) |
+				   (rules.kept ? KEPT : 0) |
 				   (rules.never ? NEVER : 0)),
 		.tiers = rules.tiers,
 		.first = rules.max_replicas,
@@ -500,6 +502,8 @@ static void read_rules(struct dir *d, const struct record *r)
 	d->ahead.seq = r->seq;
 	d->ahead.rules = (struct store_rules){
 		.pinned = r->flags & PINNED,
+		.partial = r->flags & PARTIAL,
+		.kept = r->flags & KEPT,
 		.never = r->flags & NEVER,
 		.tiers = r->tiers,
 		.max_replicas = (uint16_t)r->first,

@@ -24,7 +24,7 @@
  * where it was written.
  *
  * A quota is divided among the workers in proportion to their capacity.  Pinned
- * files count towards it, and may exceed it.
+ * files count towards it, and may exceed it.  For partial pins, see kept.c.
  */
 
 #include <assert.h>
@@ -45,6 +45,8 @@ static enum store_eviction eviction_of(const struct entry *e)
 	if (e->requested_eviction == STORE_EVICTS_NEVER ||
 	    (e->pinned && e->role == STORE_PRIMARY))
 		return STORE_EVICTS_NEVER;
+	if (e->kept)
+		return STORE_EVICTS_LAST;
 	if (e->role == STORE_SPARE_REPLICA || e->role == STORE_LOCAL_REPLICA)
 		return STORE_EVICTS_FIRST;
 	return e->never ? STORE_EVICTS_FIRST : e->requested_eviction;
@@ -108,12 +110,25 @@ static struct evictor *group_evictor_of(const struct entry *e)
 		       : NULL;
 }
 
+static void note_kept_locked(struct entry *e, bool kept)
+{
+	e->kept = kept;
+	if (e->n_present)
+		index_rules_locked(e);
+}
+
 void rules_rank_locked(struct entry *e)
 {
 	struct dir *d = e->dir;
 
 	if (d->store->opening)
 		return;
+	if (e->kept)
+		kept_charge_locked(e, e->used);
+	if (e->kept && !kept_is_due_locked(e)) {
+		kept_charge_locked(e, -e->used);
+		note_kept_locked(e, false);
+	}
 	e->eviction = eviction_of(e);
 	e->node = (struct evict_node){
 		.id = e->node.id,
@@ -135,6 +150,8 @@ void rules_rank_locked(struct entry *e)
 	} else if (e->eviction == STORE_EVICTS_FIRST) {
 		list_push_back(&d->first_to_go, &e->node.link);
 		d->first_to_go_bytes += e->node.size;
+	} else if (e->kept) {
+		list_push_back(&d->kept, &e->node.link);
 	} else {
 		list_init(&e->node.link);
 		tiers_pinned_locked(e);
@@ -156,6 +173,18 @@ static void rules_unrank_locked(struct entry *e)
 	list_remove(&e->node.link);
 	if (e->eviction == STORE_EVICTS_FIRST)
 		e->dir->first_to_go_bytes -= e->node.size;
+	if (e->kept)
+		kept_charge_locked(e, -e->node.size);
+}
+
+void rules_set_kept_locked(struct entry *e, bool kept)
+{
+	if (e->kept == kept)
+		return;
+	assert(e->listed && e->partial);
+	rules_unrank_locked(e);
+	note_kept_locked(e, kept);
+	rules_rank_locked(e);
 }
 
 void rules_resized_locked(struct entry *e)
@@ -169,11 +198,16 @@ void rules_resized_locked(struct entry *e)
 	} else if (e->eviction == STORE_EVICTS_FIRST) {
 		e->dir->first_to_go_bytes += e->used - e->node.size;
 		e->node.size = e->used;
+	} else if (e->kept) {
+		kept_charge_locked(e, e->used - e->node.size);
+		e->node.size = e->used;
 	}
 }
 
 void rules_read_locked(struct entry *e, const struct evict_read *read)
 {
+	if (read->outcome != EVICT_FILL)
+		rules_set_kept_locked(e, kept_is_due_locked(e));
 	if (group_evictor_of(e))
 		evictor_read(group_evictor_of(e), &e->member->node, read);
 	if (evictor_of(e)) {
@@ -289,9 +323,7 @@ struct quota_group *rules_group_locked(struct store *s,
 	return g;
 }
 
-/* Returns this worker's share of the quota, in proportion to its share of the
- * cluster's capacity. */
-static uint64_t share_locked(const struct store *s, const struct quota_group *g)
+uint64_t rules_share_locked(const struct store *s, const struct quota_group *g)
 {
 	uint64_t own = 0, all;
 	unsigned i;
@@ -306,7 +338,7 @@ static uint64_t share_locked(const struct store *s, const struct quota_group *g)
 uint64_t rules_over_locked(const struct store *s, const struct quota_group *g,
 			   uint64_t more)
 {
-	const uint64_t share = share_locked(s, g);
+	const uint64_t share = rules_share_locked(s, g);
 
 	return g->used + more > share ? g->used + more - share : 0;
 }
@@ -350,6 +382,8 @@ void rules_get_locked(const struct entry *e, struct store_rules *out)
 
 	*out = (struct store_rules){
 		.pinned = e->pinned,
+		.partial = e->partial,
+		.kept = e->kept,
 		.never = e->never,
 		.tiers = e->tiers,
 		.max_replicas = e->max_replicas,
@@ -362,7 +396,12 @@ void rules_put_locked(struct entry *e, const struct store_rules *rules)
 {
 	struct quota_group *g = rules_group_locked(e->dir->store, rules);
 
+	assert(!rules->pinned || !rules->partial);
 	e->pinned = rules->pinned;
+	e->partial = rules->partial;
+	if (e->dir->store->opening)
+		e->kept = rules->kept;
+	e->kept &= rules->partial;
 	e->never = rules->never;
 	e->tiers = rules->tiers;
 	e->max_replicas = rules->max_replicas;
@@ -380,8 +419,9 @@ void rules_put_locked(struct entry *e, const struct store_rules *rules)
 
 static bool are_same(const struct store_rules *a, const struct store_rules *b)
 {
-	return a->pinned == b->pinned && a->never == b->never &&
-	       a->tiers == b->tiers && a->group == b->group;
+	return a->pinned == b->pinned && a->partial == b->partial &&
+	       a->never == b->never && a->tiers == b->tiers &&
+	       a->group == b->group;
 }
 
 bool rules_change_locked(struct entry *e, const struct store_rules *rules)
@@ -471,6 +511,7 @@ bool store_set_rules(struct store *s, uint64_t file,
 	if (e) {
 		d = e->dir;
 		changed = rules_change_locked(e, rules);
+		rules_set_kept_locked(e, kept_is_due_locked(e));
 		if (changed && e->n_present)
 			index_rules_locked(e);
 		d->rules_changed |= changed;

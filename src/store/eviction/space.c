@@ -145,6 +145,9 @@ uint64_t store_preload_room(struct store *s, const struct store_rules *rules)
 
 #define NO_FILE (UINT64_MAX & ~STORE_REPLICA_BITS)
 
+/* Which protected files may go after all others. */
+enum reach { NO_PINS, PARTIAL_PINS, ALL_PINS };
+
 /* The files that may go, in the order of the last four members. */
 struct search {
 	struct dir *dir;
@@ -154,7 +157,7 @@ struct search {
 	const struct evict_need *replicas; /* NULL: none of them */
 	bool first_to_go;
 	const struct evict_need *others; /* likewise */
-	bool pins;
+	enum reach pins;
 };
 
 struct evict_need space_forced(const struct store *s)
@@ -217,6 +220,16 @@ static struct entry *next_pinned(struct dir *d, struct entry *after)
 	return NULL;
 }
 
+/* The newest come first, so that the same files yield each time. */
+static struct entry *next_kept(const struct search *s, struct entry *after)
+{
+	struct list *l = after ? after->node.link.prev : s->dir->kept.prev;
+
+	if (s->pins != NO_PINS && l != &s->dir->kept)
+		return entry_of(list_entry(l, struct evict_node, link));
+	return s->pins == ALL_PINS ? next_pinned(s->dir, NULL) : NULL;
+}
+
 /* The next victim after `after`, or the first; NULL: there are no more. */
 static struct entry *next_victim(const struct search *s, struct entry *after)
 {
@@ -227,10 +240,12 @@ static struct entry *next_victim(const struct search *s, struct entry *after)
 			after = next_in_group(s, after);
 		} else if (after && rules_is_held_by_pin(after)) {
 			after = next_pinned(s->dir, after);
+		} else if (after && after->kept) {
+			after = next_kept(s, after);
 		} else if ((v = next_in_dir(s, after ? &after->node : NULL))) {
 			after = entry_of(v);
 		} else {
-			after = s->pins ? next_pinned(s->dir, NULL) : NULL;
+			after = next_kept(s, NULL);
 		}
 	} while (after && after->node.id == s->file);
 	return after;
@@ -241,7 +256,7 @@ struct evict_node *space_victim_locked(struct dir *d, struct evict_node *after)
 	const struct evict_need all = space_forced(d->store);
 
 	return next_in_dir(
-		&(struct search){ d, NULL, NO_FILE, &all, true, &all, false },
+		&(struct search){ d, NULL, NO_FILE, &all, true, &all, NO_PINS },
 		after);
 }
 
@@ -280,7 +295,7 @@ static int check_victims(const struct search *s, struct space need,
 	     e && !covers(have, need) && skipped < MAX_SKIPPED;
 	     e = next_victim(s, e)) {
 		/* A pinned file is worth the wait for those before it. */
-		if (rules_is_held_by_pin(e) && covers(soon, need))
+		if ((e->kept || rules_is_held_by_pin(e)) && covers(soon, need))
 			break;
 		if (!entry_stays(e)) {
 			count_in(&have, e);
@@ -347,7 +362,7 @@ static void evict(const struct search *s, struct space need, uint64_t promised,
 			rules_note_evicted_pin_locked(e);
 		tail = NULL;
 		if (have.files >= need.files && !is_for_idle(s) &&
-		    e->eviction == STORE_EVICTS_BY_POLICY)
+		    (e->eviction == STORE_EVICTS_BY_POLICY || e->kept))
 			tail = tail_evict_locked(e, need.bytes - have.bytes,
 						 gone);
 		if (tail)
@@ -369,7 +384,8 @@ static struct space evict_step_locked(struct dir *d, struct space need,
 				      struct list *gone, struct buffer *ask)
 {
 	const struct evict_need all = space_forced(d->store);
-	const struct search s = { d, NULL, NO_FILE, &all, true, &all, false };
+	const struct search s = { d,    NULL, NO_FILE,     &all,
+				  true, &all, PARTIAL_PINS };
 	struct space have = { 0 }, soon = { 0 };
 	unsigned skipped = 0;
 
@@ -456,7 +472,7 @@ static int make_from_idle_locked(struct dir *d, const struct evict_need *n,
 					 .place = n->place,
 					 .now_ms = n->now_ms };
 	const struct search search = {
-		d, NULL, n->id, &idle, !store_is_replica(n->id), &idle, false
+		d, NULL, n->id, &idle, !store_is_replica(n->id), &idle, NO_PINS
 	};
 
 	return make_locked(&search, lacks, lacks.bytes, gone, ask);
@@ -466,9 +482,10 @@ int space_make_locked(struct dir *d, const struct evict_need *n,
 		      struct space need, struct list *gone, struct buffer *ask)
 {
 	const struct evict_need all = space_forced(d->store);
-	const struct search search = { d,    NULL, n ? n->id : NO_FILE,
-				       &all, true, n ? n : &all,
-				       false };
+	const struct search search = {
+		d,    NULL,         n ? n->id : NO_FILE,       &all,
+		true, n ? n : &all, n ? NO_PINS : PARTIAL_PINS
+	};
 	const struct space lacks = lacking_locked(d, need);
 	int rv = ERR_NOT_ADMITTED;
 
@@ -493,9 +510,8 @@ int space_make_for_draft_locked(struct dir *d, uint64_t bytes, bool evicts_pins,
 				struct list *gone, struct buffer *ask)
 {
 	const struct evict_need all = space_forced(d->store);
-	const struct search search = {
-		d, NULL, NO_FILE, &all, true, &all, true
-	};
+	const struct search search = { d,    NULL, NO_FILE, &all,
+				       true, &all, ALL_PINS };
 	const struct space need = { bytes, 0 }, lacks = lacking_locked(d, need);
 	int rv = space_make_locked(d, NULL, need, gone, ask);
 
@@ -510,7 +526,7 @@ int space_make_spare_locked(struct dir *d, const struct evict_need *n,
 {
 	const struct evict_need all = space_forced(d->store);
 	const struct search search = {
-		d, NULL, n->id, &all, true, NULL, false
+		d, NULL, n->id, &all, true, NULL, NO_PINS
 	};
 	const struct space lacks = lacking_locked(d, need);
 	const int rv = make_locked(&search, lacks, lacks.bytes, gone, ask);
@@ -524,7 +540,9 @@ int space_make_for_replica_locked(struct dir *d, const struct evict_need *n,
 				  struct space need, struct list *gone,
 				  struct buffer *ask)
 {
-	const struct search search = { d, NULL, n->id, n, false, NULL, false };
+	const struct search search = {
+		d, NULL, n->id, n, false, NULL, NO_PINS
+	};
 	const uint64_t idle = space_idle_locked(d);
 	struct space lacks = lacking_locked(
 		d,
@@ -547,9 +565,9 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 			       struct buffer *ask)
 {
 	const struct evict_need all = space_forced(d->store);
-	const struct search search = { d,    g,     n ? n->id : NO_FILE,
-				       NULL, false, n ? n : &all,
-				       false };
+	const struct search search = { d,      g,     n ? n->id : NO_FILE,
+				       NULL,   false, n ? n : &all,
+				       NO_PINS };
 	const struct space lacks = lacking_locked(d, need);
 	struct space goes = lacks;
 

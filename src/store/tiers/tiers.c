@@ -93,8 +93,8 @@ struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 
 static bool may_come_up(const struct entry *e)
 {
-	return entry_complete(e) && !e->pinned && !e->nominated && !e->moving &&
-	       !store_is_replica(e->node.id);
+	return entry_complete(e) && !e->pinned && !e->kept && !e->nominated &&
+	       !e->moving && !store_is_replica(e->node.id);
 }
 
 /* The space that the file would take in `d`.  In memory its holes count too. */
@@ -167,7 +167,7 @@ void tiers_pinned_locked(struct entry *e)
 	struct dir *d;
 	enum tier t;
 
-	if (!e->tiers || tiers_allow(e->tiers, e->dir->tier) ||
+	if (!e->pinned || tiers_allow(e->tiers, e->dir->tier) ||
 	    !entry_complete(e) || e->moving || !list_empty(&e->node.link))
 		return;
 	for (t = TIER_FASTEST; t < N_TIERS; t++) {

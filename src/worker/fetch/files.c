@@ -48,7 +48,10 @@ struct store_rules file_rules(const struct rules *policy)
 		return (struct store_rules){ .never = true, .max_replicas = 1 };
 	return (struct store_rules){
 		.pinned = policy->pinned,
-		.tiers = policy->pinned ? (uint8_t)policy->tiers : 0,
+		.partial = policy->partial && !policy->pinned,
+		.tiers = policy->pinned || policy->partial
+				 ? (uint8_t)policy->tiers
+				 : 0,
 		.max_replicas = max < UINT16_MAX ? (uint16_t)max : UINT16_MAX,
 		.group = policy->quota ? policy->quota_dir : 0,
 		.quota = policy->quota,

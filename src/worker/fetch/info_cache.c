@@ -165,8 +165,8 @@ schema_u32_array file_other_holders(const struct file_reply *r, size_t i)
 
 static bool has_rules(const struct rules *r)
 {
-	return r->pinned || r->tiers || r->min || r->max || r->never ||
-	       r->ttl_end_ms || r->quota || r->write_type;
+	return r->pinned || r->partial || r->tiers || r->min || r->max ||
+	       r->never || r->ttl_end_ms || r->quota || r->write_type;
 }
 
 static bool info_may_be_kept(const struct info_cache *c,

@@ -62,7 +62,7 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 	metric_set(METRIC_cache_capacity, t->capacity);
 	metric_set(METRIC_cache_withheld, t->withheld);
 	metric_set(METRIC_cache_used, t->used);
-	metric_set(METRIC_cache_pinned, t->pinned);
+	metric_set(METRIC_cache_pinned, t->pinned + t->kept);
 	metric_set(METRIC_local_replicas, t->roles[STORE_LOCAL_REPLICA]);
 	metric_set(METRIC_local_replica_bytes, t->replica_bytes);
 	metric_add(METRIC_damaged_files, t->corrupt - hb->damaged);

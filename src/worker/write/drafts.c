@@ -327,7 +327,7 @@ static void on_ended(struct store_draft_req *req, int code)
 	draft_shares_update(drafts, req->draft);
 	if (req->file)
 		saves_add(&drafts->saves, req->file);
-	if (req->file && req->rules.pinned)
+	if (req->file && (req->rules.pinned || req->rules.partial))
 		drafts->o.pinned(drafts->o.owner, req->file);
 	draft_changes_progress(drafts, true);
 	drafts->o.removed(drafts->o.owner);

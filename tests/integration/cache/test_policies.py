@@ -177,11 +177,19 @@ def test_overlapping_loads_are_reported_and_stop_together(c):
     assert c.fs_json("load", "--stop", "/s/class0") == {"stopped": 2}
 
 
-def test_a_pin_of_more_than_fits_is_refused(c, workdir):
+def test_a_pin_of_more_than_fits_keeps_a_part(c, workdir):
     os.mkdir(workdir + "/more")
     with open(workdir + "/more/large", "wb") as f:
         f.truncate(100 << 20)
     c.fs("mount", "/l", "file://" + workdir + "/more")
-    refused(c, "not enough cache space: ", "pin", "/l/large")
-    refused(c, "and the workers have 64.00MB", "pin", "/l/large")
-    assert rules(c, "/l/large") == {}
+    assert "up to 42.67MB of its 100.00MB" in c.fs("pin", "/l/large").stdout
+    assert rules(c, "/l/large")["pin"]["partial"]
+    assert "pinned:     in part" in c.fs("stat", "/l/large").stdout
+    assert "large" in c.fs("ls", "-p", "/l").stdout
+    assert "/l/large stays pinned" in c.fs("unpin", "/l").stderr
+    c.fs("pin", "/l")
+    c.fs("unpin", "/l/large")
+    again = c.fs("pin", "/l")
+    assert "/l/large stays excluded" in again.stderr
+    assert "does not fit" not in again.stdout
+    assert c.fs_json("pin", "/l")["exceptions"] == ["/l/large"]

@@ -99,6 +99,87 @@ static void the_most_specific_policy_wins(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3/a/c"));
 }
 
+enum { UNSET, PINNED, EXCLUDED };
+
+static const struct {
+	const char *path;
+	int up;
+} nodes[] = { { "/s3", -1 },         { "/s3/a", 0 },      { "/s3/a/c", 1 },
+	      { "/s3/a/c/deep", 2 }, { "/s3/a/file", 1 }, { "/s3/b", 0 } };
+
+static bool model_pins(const int *set, int i)
+{
+	while (i >= 0 && !set[i])
+		i = nodes[i].up;
+	return i >= 0 && set[i] == PINNED;
+}
+
+static bool is_below(int i, int top)
+{
+	while ((i = nodes[i].up) >= 0 && i != top)
+		continue;
+	return i == top;
+}
+
+/* Compares random pins and unpins with a model. */
+static void compare_pins(bool removes_exclusions)
+{
+	const int n = ARRAY_SIZE(nodes);
+	int set[ARRAY_SIZE(nodes)] = { UNSET };
+	uint64_t random = 1;
+
+	for (unsigned step = 0; step < 2000; step++) {
+		const int at = (int)((random >> 33) % (unsigned)n);
+		const schema_bytes path = { nodes[at].path,
+					    strlen(nodes[at].path) };
+		const bool pins = (random >> 50) % 5 < 2;
+		uint32_t exceptions = 0;
+
+		pin(nodes[at].path, pins);
+		set[at] = model_pins(set, nodes[at].up) ? EXCLUDED : UNSET;
+		set[at] = pins ? PINNED : set[at];
+		for (int i = 0; i < n; i++) {
+			if (removes_exclusions && !pins && is_below(i, at) &&
+			    set[i] == EXCLUDED && !model_pins(set, nodes[i].up))
+				set[i] = UNSET;
+			exceptions += is_below(i, at) &&
+				      set[i] == (pins ? EXCLUDED : PINNED);
+			assert_int_equal(is_pinned(nodes[i].path),
+					 model_pins(set, i));
+		}
+		assert_int_equal(
+			namespace_pins_below(t.ns, &path, !pins, NULL, 0),
+			exceptions);
+		random = random * 6364136223846793005 + 1442695040888963407;
+	}
+}
+
+static void an_unpin_removes_uncovered_exclusions(void **state ATTR_UNUSED)
+{
+	compare_pins(true);
+}
+
+static void exclusions_stay_in_the_previous_format(void **state ATTR_UNUSED)
+{
+	tree_finalize(&t, FORMAT_0_9);
+	compare_pins(false);
+}
+
+static void an_expired_pin_leaves_no_exclusion(void **state ATTR_UNUSED)
+{
+	struct journal_record r = { .type = JOURNAL_expire,
+				    .expire = { { "/s3", 3 }, 5 } };
+
+	say("/s3", GIVEN_PIN | GIVEN_TTL,
+	    (struct rules){ .partial = true, .ttl_end_ms = 5 }, 0);
+	pin("/s3/a/c", false);
+	assert_true(rules_of("/s3/a").partial);
+	assert_false(rules_of("/s3/a/c").partial);
+	tree_apply(&t, &r, 0);
+	pin("/s3", true);
+	assert_true(is_pinned("/s3/a/c/deep"));
+}
+
 static void a_cleared_policy_leaves_no_trace(void **state ATTR_UNUSED)
 {
 	const uint64_t before = namespace_digest(t.ns);
@@ -402,6 +483,9 @@ static void no_slice_of_a_million_files_takes_long(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_policy_covers_current_and_future_descendants),
 	  TEST_WITH(the_most_specific_policy_wins),
+	  TEST_WITH(an_unpin_removes_uncovered_exclusions),
+	  TEST_OLD(exclusions_stay_in_the_previous_format),
+	  TEST_WITH(an_expired_pin_leaves_no_exclusion),
 	  TEST_WITH(a_cleared_policy_leaves_no_trace),
 	  TEST_WITH(a_policy_reports_its_source),
 	  TEST_WITH(a_policy_survives_a_file_that_vanishes),

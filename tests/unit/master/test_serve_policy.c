@@ -9,15 +9,24 @@
 #include <sys/stat.h>
 
 #define MINUTE 60
+#define GIB    (UINT64_C(1) << 30)
 
-static struct rules told; /* the policy in the last reply */
+static struct rules told;          /* the policy in the last reply */
+static struct set_rule_reply last; /* that reply, without its paths */
+
+static void on_answered(struct rpc_pending *p, int code, const void *reply)
+{
+	snprintf(f.error, sizeof(f.error), "%s", code ? p->err.msg : "");
+	on_any(p, code, reply);
+}
 
 static void on_ruled(struct rpc_pending *p, int code, const void *reply)
 {
-	if (!code)
-		told = ((const struct set_rule_reply *)reply)->rules;
-	snprintf(f.error, sizeof(f.error), "%s", code ? p->err.msg : "");
-	on_any(p, code, reply);
+	if (!code) {
+		last = *(const struct set_rule_reply *)reply;
+		told = last.rules;
+	}
+	on_answered(p, code, reply);
 }
 
 static int say(const char *path, uint32_t given, struct rules rules,
@@ -65,7 +74,8 @@ static int free_path(const char *path, bool force)
 	const struct free_request req = { bytes(path), force };
 
 	begin(&f.pending);
-	rpc_call(f.client, RPC_MASTER_METHOD(free), &f.pending, &req, on_ruled);
+	rpc_call(f.client, RPC_MASTER_METHOD(free), &f.pending, &req,
+		 on_answered);
 	return await();
 }
 
@@ -279,23 +289,61 @@ static void pinned_data_is_freed_only_by_force(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].drops, 1);
 }
 
-/* 300 files of 10 bytes, and two workers of 1 GiB. */
-static void a_pin_that_does_not_fit_is_refused(void **state ATTR_UNUSED)
+/* Returns the bytes that a pin keeps, which must be partial. */
+static uint64_t pin_part(const char *path)
 {
-	fake_ufs_put(f.bucket, "large/a", UINT64_C(1) << 30);
-	fake_ufs_put(f.bucket, "large/b", UINT64_C(1) << 29);
-	fake_ufs_put(f.bucket, "more/c", UINT64_C(1) << 30);
+	assert_int_equal(pin(path, true), 0);
+	assert_true(told.partial && !told.pinned);
+	return last.keeps;
+}
+
+static void pin_whole(const char *path)
+{
+	assert_int_equal(pin(path, true), 0);
+	assert_true(told.pinned && !told.partial);
+}
+
+/* 300 files of 10 bytes, and two workers of 1 GiB.  1.5 GiB are pinned. */
+static void pin_most_of_the_cache(void)
+{
+	fake_ufs_put(f.bucket, "large/a", GIB);
+	fake_ufs_put(f.bucket, "large/b", GIB / 2);
+	fake_ufs_put(f.bucket, "more/c", GIB);
 	worker_register(0);
 	worker_register(1);
-	assert_int_equal(pin("/data/large", true), 0);
-	assert_int_equal(pin("/data/more", true), -ENOSPC);
-	assert_string_equal(
-		f.error, "not enough cache space: the pin needs 1.00GB, 1.50GB "
-			 "are already pinned, and the workers have 2.00GB");
-	assert_int_equal(pin("/data", true), -ENOSPC);
-	assert_int_equal(pin("/data/large", true), 0);
+	pin_whole("/data/large");
+}
+
+static void a_pin_that_does_not_fit_keeps_a_part(void **state ATTR_UNUSED)
+{
+	pin_most_of_the_cache();
+	assert_int_equal(pin_part("/data/more"), GIB / 2);
+	assert_int_equal(last.needs, GIB);
+	assert_int_equal(free_path("/data/more", false), -EBUSY);
+	pin_whole("/data/large"); /* A partial pin yields. */
 	assert_int_equal(pin("/data/large/a", false), 0);
-	assert_int_equal(pin("/data/more", true), 0);
+	pin_whole("/data/more");
+
+	assert_int_equal(pin("/data/more", false), 0);
+	assert_int_equal(pin("/data/large", false), 0);
+	assert_int_equal(pin_part("/data"), 2 * GIB / 3 * 2);
+	assert_int_equal(last.sharing + last.n_exceptions, 0);
+	assert_int_equal(say("/data/large", GIVEN_QUOTA,
+			     (struct rules){ .quota = 7 }, 0),
+			 0);
+	assert_int_equal(pin_part("/data"), GIB + 3000 + 7);
+	assert_int_equal(pin("/data/more", false), 0);
+	pin_whole("/data"); /* An exclusion needs no space. */
+	assert_int_equal(last.n_exceptions, 1);
+}
+
+static void a_partial_pin_needs_the_new_format(void **state ATTR_UNUSED)
+{
+	pin_most_of_the_cache();
+	assert_int_equal(pin("/data/more", true), -ENOSPC);
+	assert_non_null(strstr(
+		f.error, "the pin needs 1.00GB, 1.50GB are already pinned, and "
+			 "the workers have 2.00GB; to pin a part, finalize"));
 }
 
 static void a_ttl_ends_within_a_minute(void **state ATTR_UNUSED)
@@ -475,17 +523,17 @@ static void pin_files_and_grow_one(unsigned files)
 static void small_pins_are_always_measured(void **state ATTR_UNUSED)
 {
 	pin_files_and_grow_one(1);
-	assert_int_equal(pin("/data/0", true), -ENOSPC);
+	assert_int_equal(pin_part("/data/0"), 0);
 }
 
 static void a_pin_that_clearly_fits_walks_no_large_one(void **state ATTR_UNUSED)
 {
 	pin_files_and_grow_one(10001);
-	assert_int_equal(pin("/data/0", true), 0);
+	pin_whole("/data/0");
 	sim_run(f.loop, 61 * MINUTE * SECOND_MS);
 	worker_register(0);
 	worker_register(1);
-	assert_int_equal(pin("/data/1", true), -ENOSPC);
+	assert_int_equal(pin_part("/data/1"), 0);
 }
 
 TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
@@ -497,7 +545,8 @@ TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
 	  TEST_WITH(a_later_holder_is_notified_too),
 	  TEST_WITH(a_returning_worker_gets_all_its_policies),
 	  TEST_WITH(pinned_data_is_freed_only_by_force),
-	  TEST_WITH(a_pin_that_does_not_fit_is_refused),
+	  TEST_WITH(a_pin_that_does_not_fit_keeps_a_part),
+	  TEST_OLD(a_partial_pin_needs_the_new_format),
 	  TEST_WITH(a_ttl_ends_within_a_minute),
 	  TEST_WITH(a_ttl_that_ended_without_masters_is_ended_by_the_next),
 	  TEST_WITH(contradictions_are_refused_with_the_numbers),

@@ -110,6 +110,9 @@ check_PROGRAMS += %D%/test_tiers_faults
 	-Wl,--wrap=openat,--wrap=mkdirat,--wrap=unlinkat,--wrap=write \
 	-Wl,--wrap=pwrite,--wrap=pread
 DRAFT_FIXTURE = $(STORE_WORKLOAD) %D%/draft_fixture.c %D%/draft_fixture.h
+check_PROGRAMS += %D%/test_kept
+%C%_test_kept_SOURCES = %D%/test_kept.c $(DRAFT_FIXTURE)
+%C%_test_kept_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_drafts
 %C%_test_drafts_SOURCES = %D%/test_drafts.c $(DRAFT_FIXTURE)
 %C%_test_drafts_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)

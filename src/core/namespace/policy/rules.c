@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_table.h"
 #include "core/namespace/persist/written.h"
@@ -82,32 +83,40 @@ static void find_effective(const struct namespace *ns, uint32_t slot,
 	}
 }
 
-/* All names of a file share its cached blocks, so a pin of any name counts. */
-static bool has_pinned_name(const struct namespace *ns, uint32_t slot)
+/* All names of a file share its cached blocks, so the strongest pin of any name
+ * counts.  `pin` is that of the name `slot`. */
+static enum pin_kind pin_of_any_name(const struct namespace *ns, uint32_t slot,
+				     enum pin_kind pin)
 {
-	struct rule_values values = { 0 };
+	struct rule_values values;
 	uint64_t by[RULE_KINDS];
 
 	if (!ns->image->rules || !is_linked(ns, slot))
-		return false;
-	for (slot = link_primary(ns, slot); slot && !values.pinned;
-	     slot = link_next(ns, slot))
+		return pin;
+	for (slot = link_primary(ns, slot); slot && pin != PIN_WHOLE;
+	     slot = link_next(ns, slot)) {
 		find_effective(ns, slot, &values, by);
-	return values.pinned;
+		if (values.pinned)
+			pin = values.pinned;
+	}
+	return pin;
 }
 
 int namespace_rules(const struct namespace *ns, uint64_t id, struct rules *out)
 {
 	uint64_t by[RULE_KINDS];
 	struct rule_values values;
+	enum pin_kind pin;
 	uint32_t slot;
 	int rv = inode_lookup(ns, id, &slot);
 
 	if (rv)
 		return rv;
 	find_effective(ns, slot, &values, by);
+	pin = pin_of_any_name(ns, slot, values.pinned);
 	*out = (struct rules){
-		.pinned = values.pinned || has_pinned_name(ns, slot),
+		.pinned = pin == PIN_WHOLE,
+		.partial = pin == PIN_PARTIAL,
 		.tiers = values.tiers,
 		.min = values.min,
 		.max = values.max,
@@ -221,8 +230,10 @@ static int set_values(struct rule_values *s, const struct rule_values *above,
 		      const struct rule_record *r)
 {
 	if (r->given & GIVEN_PIN) {
-		s->pinned = r->rules.pinned;
-		s->tiers = r->rules.pinned ? r->rules.tiers : 0;
+		s->pinned = r->rules.pinned ? PIN_WHOLE : PIN_NONE;
+		if (r->rules.partial)
+			s->pinned = PIN_PARTIAL;
+		s->tiers = s->pinned ? r->rules.tiers : 0;
 		set_kind(s, RULE_PIN, s->pinned || above->pinned);
 	}
 	if (r->given & GIVEN_TTL) {
@@ -242,6 +253,35 @@ static int set_values(struct rule_values *s, const struct rule_values *above,
 	}
 	return r->given & (GIVEN_MIN | GIVEN_MAX) ? set_replication(s, above, r)
 						  : 0;
+}
+
+/* Returns whether the node has a pin or, unless `pin`, an exclusion. */
+static bool sets_pin(const struct rule *r, bool pin)
+{
+	return (r->values.kinds & KIND(RULE_PIN)) &&
+	       (r->values.pinned != PIN_NONE) == pin;
+}
+
+/* Removes the exclusions below a path that no pin covers.  They would be holes
+ * in a later pin. */
+static void remove_exclusions(struct namespace *ns, const schema_bytes *path)
+{
+	uint32_t top, ref, next;
+	struct rule *r;
+	bool exact;
+
+	top = rule_find(ns, path, &exact);
+	if (!exact || !namespace_has_format(ns, FORMAT_0_10))
+		return;
+	/* Pruning frees only nodes that the walk has left behind. */
+	for (ref = rule_next(ns, top, top); ref; ref = next) {
+		next = rule_next(ns, ref, top);
+		r = rule_at(ns, ref);
+		if (!sets_pin(r, false) || effective_at(ns, r->up).pinned)
+			continue;
+		set_kind(&r->values, RULE_PIN, false);
+		rule_prune(ns, ref);
+	}
 }
 
 int rule_apply(struct namespace *ns, const struct rule_record *r,
@@ -285,6 +325,8 @@ int rule_apply(struct namespace *ns, const struct rule_record *r,
 		rule_at(ns, ref)->values = values;
 		rule_prune(ns, ref);
 	}
+	if ((r->given & GIVEN_PIN) && !values.pinned)
+		remove_exclusions(ns, &r->path);
 	ns->image->ruled_ms = time_ms;
 	res->id = there ? v.id : 0;
 	return 0;
@@ -334,8 +376,9 @@ bool namespace_next_ruled(const struct namespace *ns, uint64_t *at,
 		ref = rule_table(ns)->bucket[bucket];
 		for (i = 0; ref; ref = r->next, i++) {
 			r = rule_at(ns, ref);
-			out->pinned = (r->values.kinds & KIND(RULE_PIN)) &&
-				      r->values.pinned;
+			out->partial = sets_pin(r, true) &&
+				       r->values.pinned == PIN_PARTIAL;
+			out->pinned = sets_pin(r, true) && !out->partial;
 			out->ttl_end_ms = r->values.kinds & KIND(RULE_TTL)
 						  ? r->values.ttl_end_ms
 						  : 0;
@@ -343,8 +386,8 @@ bool namespace_next_ruled(const struct namespace *ns, uint64_t *at,
 			out->min = replicas ? r->values.min : 0;
 			out->max = replicas ? r->values.max : 0;
 			if (i < seen ||
-			    (!out->pinned && !out->ttl_end_ms && !out->min &&
-			     !out->max) ||
+			    (!sets_pin(r, true) && !out->ttl_end_ms &&
+			     !out->min && !out->max) ||
 			    !rule_path(ns, ref, out->path, sizeof(out->path)))
 				continue;
 			*at = (uint64_t)bucket << 32 | (i + 1);
@@ -370,10 +413,29 @@ bool namespace_has_pin(const struct namespace *ns, uint64_t id, char *path,
 		return namespace_path(ns, by[RULE_PIN], path, size) > 0;
 	top = rule_of(ns, slot);
 	for (ref = top; ref; ref = rule_next(ns, ref, top))
-		if ((rule_at(ns, ref)->values.kinds & KIND(RULE_PIN)) &&
-		    rule_at(ns, ref)->values.pinned)
+		if (sets_pin(rule_at(ns, ref), true))
 			return rule_path(ns, ref, path, size);
 	return false;
+}
+
+uint32_t namespace_pins_below(const struct namespace *ns,
+			      const schema_bytes *path, bool pins, char **paths,
+			      uint32_t max)
+{
+	char found[PATH_LIMIT + 1];
+	uint32_t n = 0;
+	bool exact;
+	const uint32_t top = rule_find(ns, path, &exact);
+
+	for (uint32_t ref = top; exact && (ref = rule_next(ns, ref, top));) {
+		if (!sets_pin(rule_at(ns, ref), pins) ||
+		    (n < max && !rule_path(ns, ref, found, sizeof(found))))
+			continue;
+		if (n < max)
+			paths[n] = mem_strn(found, strlen(found));
+		n++;
+	}
+	return n;
 }
 
 /* ---- TTL expiry ---- */
@@ -414,7 +476,7 @@ int expire_apply(struct namespace *ns, const struct expire_record *r,
 {
 	struct inode_view v;
 	struct rule_values *values;
-	bool exact, deletes;
+	bool exact, deletes, unpins;
 	uint32_t ref = rule_find(ns, &r->path, &exact);
 	size_t rest;
 
@@ -423,6 +485,7 @@ int expire_apply(struct namespace *ns, const struct expire_record *r,
 		return -ENOENT;
 	values = &rule_at(ns, ref)->values;
 	deletes = values->ttl_delete;
+	unpins = sets_pin(rule_at(ns, ref), true);
 	ns->image->ruled_ms = time_ms;
 	set_kind(values, RULE_TTL, false);
 	if (values->pinned)
@@ -436,5 +499,7 @@ int expire_apply(struct namespace *ns, const struct expire_record *r,
 	ref = rule_find(ns, &r->path, &exact);
 	if (exact)
 		rule_prune(ns, ref);
+	if (unpins)
+		remove_exclusions(ns, &r->path);
 	return 0;
 }

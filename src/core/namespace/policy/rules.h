@@ -9,6 +9,9 @@
  * appear later.  It moves with a rename through acached, and ends with a
  * removal or an unmount.
  *
+ * Unpinning a path below a pin leaves an exclusion there.  From FORMAT_0_10,
+ * the end of a pin also removes the exclusions that no longer have an effect.
+ *
  * Policies are stored in a separate tree (rule_tree.h).  They add no memory per
  * file, and a lookup stops early where there are none.
  */
@@ -28,9 +31,9 @@ uint64_t namespace_ruled_ms(const struct namespace *ns);
 /* A path on which a policy is set directly. */
 struct ruled_path {
 	char path[4097];
-	bool pinned;
-	uint32_t min, max;   /* replicas; 0: no limit is set here */
-	uint64_t ttl_end_ms; /* 0: it has no TTL */
+	bool pinned, partial; /* as in struct rules */
+	uint32_t min, max;    /* replicas; 0: no limit is set here */
+	uint64_t ttl_end_ms;  /* 0: it has no TTL */
 };
 
 /* Iterates over the paths that have a pin, a TTL or replication limits,
@@ -44,6 +47,12 @@ bool namespace_next_ruled(const struct namespace *ns, uint64_t *at,
  * and writes the path of that pin. */
 bool namespace_has_pin(const struct namespace *ns, uint64_t id, char *path,
 		       size_t size);
+
+/* Counts the pins strictly below a path or, unless `pins`, the exclusions.
+ * Writes up to `max` of their paths, which the caller frees. */
+uint32_t namespace_pins_below(const struct namespace *ns,
+			      const schema_bytes *path, bool pins, char **paths,
+			      uint32_t max);
 
 /* For each kind, gets the id of the inode whose policy applies, or 0. */
 int namespace_ruled_by(const struct namespace *ns, uint64_t id,

@@ -207,11 +207,13 @@ struct dedup_client {
 
 #define DEDUP_EARLIER_BYTES (DEDUP_WINDOW * sizeof(struct dedup_result))
 
+enum pin_kind { PIN_NONE, PIN_WHOLE, PIN_PARTIAL /* from FORMAT_0_10 */ };
+
 /* The policies that are set on one path (rules.h).  `kinds` has a bit for each
  * enum rule_kind that is set.  The other fields are as in struct rules. */
 struct rule_values {
 	uint32_t kinds;
-	uint32_t pinned, tiers;
+	uint32_t pinned, tiers; /* `pinned` is an enum pin_kind */
 	uint32_t min, max, never;
 	uint32_t ttl_delete, write_type;
 	uint64_t ttl_end_ms, quota;
