@@ -313,6 +313,8 @@ struct client_operation client_unmount_by_force(const char *path);
 /* Tests whether the master can reach the storage of a mount.  Fails with the
  * storage's error if it cannot. */
 struct client_operation client_probe(uint32_t mount);
+/* The same test from the follower with this id. */
+struct client_operation client_follower_probe(uint64_t member, uint32_t mount);
 /* The same test from one worker: struct worker_probe_reply. */
 struct client_operation client_worker_probe(uint32_t worker, uint32_t mount);
 

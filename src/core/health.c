@@ -48,6 +48,10 @@ static const struct fault_kind {
 				   "master",
 				   "is catching up and cannot vote yet",
 				   "are catching up and cannot vote yet" },
+	[FAULT_LEADER_UNFIT] = { "leader_unfit",
+				 "check its host, and run `acached admin "
+				 "doctor`; `acached admin quorum transfer "
+				 "MASTER` chooses another leader" },
 	[FAULT_JOURNAL_FULL] = { "journal_full",
 				 "free space on the disks of the masters' "
 				 "state directories" },
@@ -276,6 +280,9 @@ static void health_assess_masters(const struct health_facts *facts,
 		if (finding_count(&out->faults[FAULT_CREDENTIAL_EXPIRED]))
 			finding_append(&out->faults[FAULT_CREDENTIAL_EXPIRED],
 				       "%s", facts->expired[i]);
+	if (facts->leader_unfit)
+		finding_set(&out->faults[FAULT_LEADER_UNFIT],
+			    facts->leader_unfit);
 	if (facts->journal_full)
 		finding_set(&out->faults[FAULT_JOURNAL_FULL],
 			    "the journal refuses changes because the masters' "

@@ -33,6 +33,7 @@ enum health_fault {
 	FAULT_MASTER_DIVERGED,
 	FAULT_MASTER_BEHIND,
 	FAULT_MASTER_JOINING,
+	FAULT_LEADER_UNFIT,
 	FAULT_JOURNAL_FULL,
 	FAULT_CHECKPOINTS_FAILING,
 	FAULT_NAMESPACE_FULL,
@@ -91,6 +92,8 @@ struct health_facts {
 	const struct health_master *masters;
 	size_t n_masters;
 	unsigned timeout_scale; /* for their silence and lag; 0: 1 */
+	/* Why the leader should hand over, and does not; or NULL. */
+	const char *leader_unfit;
 	const struct health_worker *workers;
 	size_t n_workers;
 	const struct health_mount

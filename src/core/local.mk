@@ -4,6 +4,7 @@ libcore_a_SOURCES += %D%/access_bits.c %D%/access_bits.h
 libcore_a_SOURCES += %D%/acl.c %D%/acl.h
 libcore_a_SOURCES += %D%/entry_set.c %D%/entry_set.h
 libcore_a_SOURCES += %D%/health.c %D%/health.h
+libcore_a_SOURCES += %D%/succession.c %D%/succession.h
 libcore_a_SOURCES += %D%/lock_table.c %D%/lock_table.h
 libcore_a_SOURCES += %D%/mount_group.c %D%/mount_group.h
 libcore_a_SOURCES += %D%/ownership.c %D%/ownership.h

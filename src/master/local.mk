@@ -25,8 +25,10 @@ libmaster_a_SOURCES += %D%/events/events.c %D%/events/events.h
 libmaster_a_SOURCES += %D%/events/s3_event.c %D%/events/s3_event.h
 
 libmaster_a_SOURCES += %D%/health/credentials.c %D%/health/credentials.h
+libmaster_a_SOURCES += %D%/health/fitness.c %D%/health/fitness.h
 libmaster_a_SOURCES += %D%/health/monitor.c %D%/health/monitor.h
 libmaster_a_SOURCES += %D%/health/mount_reads.c %D%/health/mount_reads.h
+libmaster_a_SOURCES += %D%/health/storage_tests.c %D%/health/storage_tests.h
 libmaster_a_SOURCES += %D%/health/worker_names.c %D%/health/worker_names.h
 
 libmaster_a_SOURCES += %D%/inspect/forked_task.c %D%/inspect/forked_task.h

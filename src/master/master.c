@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "master/access/guard.h"
+#include "master/health/fitness.h"
 #include "master/health/monitor.h"
 #include "master/health/worker_names.h"
 #include "master/master_private.h"
@@ -154,6 +155,7 @@ struct master *master_start(const struct master_options *o)
 	report_pacer_init(&m->report_pacer, o->loop, worker_report_waits, m);
 	m->worker_names = worker_names_new(o->loop, o->pool, o->workers_file);
 	m->health = health_monitor_new(m);
+	m->fitness = fitness_new(m);
 	change_log_init(&m->changes);
 	ended_log_init(&m->ended);
 	resume_notes_init(&m->notes);
@@ -181,7 +183,7 @@ static void on_journal_closed(void *owner)
 
 	if (m->server || !list_empty(&m->past) || m->transfer.busy ||
 	    m->join.busy || m->compare.state != COMPARE_IDLE ||
-	    !locator_stop(&m->locator)) {
+	    !locator_stop(&m->locator) || !fitness_stop(m->fitness)) {
 		stopped(stopped_owner, false);
 		return;
 	}
@@ -193,6 +195,7 @@ static void on_journal_closed(void *owner)
 	trust_publisher_close(&m->trust);
 	reports_close(&m->reports);
 	health_monitor_free(m->health);
+	fitness_free(m->fitness);
 	worker_names_free(m->worker_names);
 	guard_peers_free(m->guard_peers);
 	change_log_close(&m->changes);
@@ -210,7 +213,7 @@ static void on_idle_look(struct timer *t)
 	loop_timer_stop(&m->look);
 	if ((!locator_stop(&m->locator) || m->server || !list_empty(&m->past) ||
 	     !transfer_stop(&m->transfer) || !join_stop(&m->join) ||
-	     !compare_stop(&m->compare)) &&
+	     !compare_stop(&m->compare) || !fitness_stop(m->fitness)) &&
 	    loop_now_ms(m->o.loop) < m->idle_until_ms) {
 		loop_timer_start(m->o.loop, &m->look, LOOK_MS, on_idle_look);
 		return;
@@ -236,6 +239,7 @@ static void on_term_ended(void *owner)
 static void stop_term(struct master *m, uint64_t drain_ms)
 {
 	migration_cancel(m);
+	fitness_stop(m->fitness);
 	root_wait_resume(m);
 	compare_follow(&m->compare);
 	call_queue_flush(&m->calls);

@@ -755,6 +755,7 @@ static void start(struct process *p)
 		.audit = p->audit,
 		.owner = p,
 		.wall_ms = wall_ms,
+		.cpu_us = clock_thread_cpu_us,
 		.ready = on_ready,
 		.has_tree = on_tree,
 		.has_space = has_space,

@@ -51,6 +51,7 @@ enum {
 #define CALL_ACCESS_keys          BY_ADMIN_ONLY
 #define CALL_ACCESS_master_keys   BY_ADMIN_ONLY
 #define CALL_ACCESS_raft          BY_ADMIN_ONLY
+#define CALL_ACCESS_fitness       BY_ADMIN_ONLY
 #define CALL_ACCESS_checkpoint    BY_ADMIN_ONLY
 
 /* Likewise; for the memory limit. */

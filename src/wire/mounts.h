@@ -69,9 +69,11 @@
 #define MOUNTS_REPLY(F)   F(mount_info_array, mounts) F(read_limit_array, limits)
 
 /* Checks that the master can reach a mount's storage, by listing one key.
- * `has_names` means that the listing found one. */
-#define PROBE_REQUEST(F) F(u32, mount)
-#define PROBE_REPLY(F)   F(bool, done) F(bool, has_names)
+ * `has_names` means that the listing found one.  With `member`, the leader has
+ * that follower list it.  The reply repeats `member` only if it has done so:
+ * it may be unreachable, and either master may run release 0.9.0. */
+#define PROBE_REQUEST(F) F(u32, mount) F(u64, member)
+#define PROBE_REPLY(F)   F(bool, done) F(bool, has_names) F(u64, member)
 
 /* Changes the options of the mount at `path`.  It sets `options` and removes
  * `unset`.  Other options are kept, or removed if `replace` is set.  `given` is

@@ -149,3 +149,25 @@
 #define COMPARE_REPLY(F) \
 	F(u64, masters)  \
 	F(str_array, differ)
+
+/*
+ * The leader asks the master `member` whether it could lead instead
+ * (core/succession.h).  That master lists one key of each of `mounts`.  `uses`
+ * has an enum storage_use for each, and `error` is the first failure.
+ * `paused_ms` is the sum of its recent pauses.
+ *
+ * Both sides send the hold on handovers that they know: the fields of struct
+ * succession_hold, with the time that is left.  Release 0.9.0 lacks this call.
+ */
+#define FITNESS_HOLD(F)        \
+	F(u64, hold_id)        \
+	F(u64, hold_ms)        \
+	F(u64, hold_successor) \
+	F(u32, hold_mount)
+#define FITNESS_REQUEST(F) F(u64, member) F(u32_array, mounts) FITNESS_HOLD(F)
+#define FITNESS_REPLY(F)       \
+	F(u32_array, uses)     \
+	F(str, error)          \
+	F(u64, paused_ms)      \
+	F(bool, keeps_pausing) \
+	FITNESS_HOLD(F)

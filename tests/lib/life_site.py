@@ -205,6 +205,13 @@ class Site:
         return "".join(line for line in lines
                        if line.startswith(("health:", "reason:")))
 
+    def leader(self):
+        address, = (m["address"] for m in self.ask("quorum")["masters"]
+                    if m["role"] == "leader")
+        found, = (node for node in self.masters
+                  if address.startswith(node.name + ":"))
+        return found
+
     def worker_id(self, node):
         found, = (str(w["id"]) for w in self.ask("report")["workers"]
                   if w["host"] == node.name and w["live"])

@@ -7,6 +7,8 @@ for the message that names it, and then repairs it.
 
 import contextlib
 import signal
+import threading
+import time
 
 import acached
 from life_site import MASTER_PORT, STATE, TEAMS, WORKER_PORT
@@ -252,6 +254,33 @@ def nodes_cannot_connect_to_the_storage(life):
                       site.masters + site.workers))
     with closed_port(life, nodes, "output", site.storage.proxy.port):
         yield "cannot use a storage|requests fail at the storage"
+
+
+@step(FAULTS)
+def the_leader_cannot_connect_to_the_storage(life):
+    site = life.site
+    with closed_port(life, [site.leader()], "output", site.storage.proxy.port):
+        yield "cannot use the storage|requests fail at the storage"
+
+
+@step(FAULTS)
+def the_leader_keeps_pausing(life):
+    node, over = life.site.leader(), threading.Event()
+
+    def pause():
+        while not over.is_set():
+            node.signal(signal.SIGSTOP)
+            over.wait(2)
+            node.signal(signal.SIGCONT)
+            time.sleep(0.03)
+
+    thread = threading.Thread(target=pause)
+    thread.start()
+    try:
+        yield "keeps pausing|not (respond|answer|receive)"
+    finally:
+        over.set()
+        thread.join()
 
 
 @step(FAULTS)

@@ -472,6 +472,14 @@ struct client_operation client_probe(uint32_t mount)
 	};
 }
 
+struct client_operation client_follower_probe(uint64_t member, uint32_t mount)
+{
+	struct client_operation o = client_probe(mount);
+
+	o.request.probe.member = member;
+	return o;
+}
+
 struct client_operation client_worker_probe(uint32_t worker, uint32_t mount)
 {
 	return (struct client_operation){

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "core/namespace/cluster/worker_ids.h"
 #include "core/namespace/policy/rules.h"
+#include "master/health/fitness.h"
 #include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
 #include "master/state/mount_roots.h"
@@ -21,7 +22,6 @@
 #include "runtime/secrets/validity.h"
 
 enum { UPDATE_MS = 500, MEMBERS_MAX = 64, PATH_SHOWN = 4096 };
-enum { STORAGE_SILENT_MS = 15000 };
 
 _Static_assert(METRIC_health_down - METRIC_health_healthy == HEALTH_DOWN,
 	       "one metric per verdict, in the same order");
@@ -361,6 +361,7 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	monitor_note_checkpoints(h, &journal);
 	facts.masters = masters;
 	facts.n_masters = monitor_masters(h, journal.index, masters);
+	facts.leader_unfit = fitness_complaint(h->m->fitness);
 	facts.journal_full = journal.disk_full;
 	facts.checkpoints_failing = h->checkpoints_failing;
 	facts.namespace_full = memory_limit_is_exhausted(&t->loader.memory);

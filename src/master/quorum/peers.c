@@ -316,6 +316,13 @@ uint64_t peers_probe(struct peers *p, raft_id id, uint64_t step_ms)
 	return rpc_client_is_acknowledged(m->rpc) ? m->busy_ms : 0;
 }
 
+struct rpc_client *peers_connection(const struct peers *p, raft_id id)
+{
+	const struct peer_master *m = lookup_peer(p, id);
+
+	return m && m->rpc && rpc_client_is_ready(m->rpc) ? m->rpc : NULL;
+}
+
 /* ---- receiving ---- */
 
 /* Appends a piece.  If it does not continue the current message, drops that

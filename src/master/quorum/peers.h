@@ -59,6 +59,10 @@ uint64_t peers_probe(struct peers *p, raft_id id, uint64_t step_ms);
  * master within the election timeout from then. */
 uint64_t peers_followed_ms(const struct peers *p, raft_id id, uint64_t term);
 
+/* The connection to the member, or NULL if there is none.  It is valid for this
+ * loop iteration, and its calls may be cancelled at any time. */
+struct rpc_client *peers_connection(const struct peers *p, raft_id id);
+
 /* Serves a `raft` call.  The caller must have been verified to be a master. */
 void peers_take(struct peers *p, struct rpc_call *call,
 		const struct raft_request *req);

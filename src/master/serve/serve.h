@@ -124,6 +124,7 @@ void serve_keys(void *role, struct rpc_call *call, const void *request);
 
 /* Calls that every master serves.  `role` is the struct master. */
 void serve_leader(void *role, struct rpc_call *call, const void *req);
+void serve_fitness(void *role, struct rpc_call *call, const void *req);
 void serve_raft(void *role, struct rpc_call *call, const void *req);
 void serve_checkpoint(void *role, struct rpc_call *call, const void *req);
 void serve_quorum(void *role, struct rpc_call *call, const void *req);

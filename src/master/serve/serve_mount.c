@@ -21,6 +21,7 @@
 #include "base/snapshot_mount.h"
 #include "core/namespace/format.h"
 #include "core/namespace/tree/known_dirs.h"
+#include "master/health/fitness.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 #include "master/serve/mount_check.h"
@@ -671,15 +672,18 @@ static void probe_end(struct storage_req *list, const void *reply)
 
 static void on_answered(struct storage_req *list)
 {
-	probe_end(list, &(struct probe_reply){ true, list->page.n > 0 });
+	probe_end(list, &(struct probe_reply){ true, list->page.n > 0, 0 });
 }
 
 void serve_probe(void *role, struct rpc_call *call, const void *request)
 {
 	const struct probe_request *req = request;
-	struct probe_op *op = probe_begin(role, call, req->mount);
+	const struct master *m = ((struct term *)role)->o.owner;
+	struct probe_op *op;
 
-	if (op)
+	if (req->member && req->member != m->o.member)
+		fitness_probe_follower(m->fitness, call, req);
+	else if ((op = probe_begin(role, call, req->mount)))
 		storage_list(op->storage, &op->list, "", 1, on_answered);
 }
 

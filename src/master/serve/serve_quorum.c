@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "master/health/fitness.h"
 #include "master/serve/serve.h"
 #include "runtime/network/address_match.h"
 
@@ -72,6 +73,14 @@ void serve_raft(void *role, struct rpc_call *call, const void *request)
 			 "the sender is not a member of the quorum");
 	else
 		peers_take(m->peers, call, req);
+}
+
+void serve_fitness(void *role, struct rpc_call *call, const void *request)
+{
+	const struct master *m = role;
+
+	if (require_master(call))
+		fitness_answer(m->fitness, call, request);
 }
 
 /* ---- namespace comparison ---- */

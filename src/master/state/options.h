@@ -67,6 +67,8 @@ struct master_options {
 
 	void *owner; /* passed to the callbacks */
 	uint64_t (*wall_ms)(void *owner);
+	/* The CPU time of the loop's thread.  NULL: pauses are not measured. */
+	uint64_t (*cpu_us)(void);
 	bool (*has_space)(void *owner); /* see struct journal_options */
 	/* Called once: with 0 when this master leads or follows a leader, with
 	 * an error if it never will.  If it `joins`, it must also vote. */

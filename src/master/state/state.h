@@ -46,6 +46,7 @@ struct master {
 	struct report_pacer report_pacer;
 	struct worker_names *worker_names;
 	struct health_monitor *health;
+	struct fitness *fitness;
 	struct guard_peers *guard_peers; /* of master/access; or NULL */
 	struct change_log changes;
 	struct ended_log ended;

@@ -456,6 +456,8 @@
 	  "fault=\"master_behind\"", "")                                       \
 	M(GAUGE, fault_master_joining, "acached_cluster_faults",               \
 	  "fault=\"master_joining\"", "")                                      \
+	M(GAUGE, fault_leader_unfit, "acached_cluster_faults",                 \
+	  "fault=\"leader_unfit\"", "")                                        \
 	M(GAUGE, fault_journal_full, "acached_cluster_faults",                 \
 	  "fault=\"journal_full\"", "")                                        \
 	M(GAUGE, fault_checkpoints_failing, "acached_cluster_faults",          \

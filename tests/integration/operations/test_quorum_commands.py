@@ -3,6 +3,8 @@ leader changes."""
 
 import concurrent.futures
 import json
+import os
+import re
 import signal
 import threading
 
@@ -92,3 +94,39 @@ def test_a_removal_succeeds_if_the_leader_steps_down_meanwhile(cluster):
 
     p = acached.wait_for("the removal is accepted", remove, 120)
     assert p.returncode == 0 and "is no longer a master" in p.stdout, p.stderr
+
+
+@pytest.mark.full
+def test_a_master_without_the_storage_is_named_and_hands_over(cluster, bucket,
+                                                              workdir):
+    if os.geteuid():
+        pytest.skip("only root can hide a directory from a master")
+    secrets = os.path.join(workdir, "secrets")
+    os.mkdir(secrets)
+    with open(secrets + "/keys", "w") as f:
+        f.write("[mine]\naws_access_key_id=%s\naws_secret_access_key=%s\n" % (
+            acached.ACCESS_KEY, acached.SECRET_KEY))
+
+    class Bare:
+        address = "127.0.0.1"
+
+        @staticmethod
+        def argv(argv):
+            return ["unshare", "--mount", "sh", "-c",
+                    'mount -t tmpfs none "$0" && exec "$@"', secrets, *argv]
+
+    masters = Masters(cluster, hosts=[None, Bare, None]).start_all()
+    bare = masters["second"]
+    masters.run("fs", "mount", "/s3", "s3://" + bucket.name,
+                "--option=aws.profile=mine",
+                "--option=s3.endpoint=" + bucket.proxy.endpoint,
+                "--option=aws.credentialsFile=%s/keys" % secrets)
+    said = masters.run("admin", "doctor", check=False).stdout
+    assert re.search(r"warning +storage +/s3: master %s: .*/keys" %
+                     bare.address, said), said
+
+    masters.transfer("second")
+    acached.wait_for("the storage can be listed", lambda: not masters.run(
+        "fs", "ls", "/s3", check=False).returncode)
+    assert masters.leader() != "second"
+    assert len(times(bare, "transferring leadership")) == 1

@@ -27,7 +27,7 @@ ADMINISTRATION = set("""
     backup checkpoint journal_dump raft join remove_member hand_over upgrade
     decommission log_lines settings carry_out carry_out_if drop load
     carry_out_links carry_out_staged carry_out_seen load_files preload_files
-    keys master_keys subjects""".split())
+    keys master_keys subjects fitness""".split())
 WORKERS_WORK = set("register_worker heartbeat holds permit copy".split())
 CHANGES = set("""
     create rename rename_if link remove set_attr set_xattr commit

@@ -67,6 +67,8 @@ static void make_healthy(size_t n_workers)
 	R(a_master_differs, masters[0].diverged = true, DEGRADED,              \
 	  "master_diverged: master 0000000000000001 (node1:7000) has a "       \
 	  "namespace that differs from the majority's\n")                      \
+	R(the_leader_is_unfit, facts.leader_unfit = "the leader pauses",       \
+	  DEGRADED, "leader_unfit: the leader pauses\n")                       \
 	R(the_journal_is_full, facts.journal_full = true, DEGRADED,            \
 	  "journal_full: the journal refuses changes because the masters' "    \
 	  "disks are full\n")                                                  \
