@@ -223,7 +223,7 @@ static void on_limit(struct timer *t)
 	const bool connected = call->wait == CLUSTER_WAIT_ANSWER &&
 			       rpc_client_is_ready(call->pending.client);
 
-	if (!connected || call->how.target != CLUSTER_MASTER)
+	if (!connected || cluster_was_turned_away(call))
 		leader_wait_update(call);
 	if (!is_late(call)) {
 		loop_timer_start(call->cluster->o.loop, t, limit_delay_ms(call),

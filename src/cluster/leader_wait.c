@@ -47,23 +47,19 @@ void leader_wait_answered(struct cluster *c)
 
 bool cluster_awaits_first_set(const struct cluster *c, uint64_t began_ms)
 {
-	return !c->set.live.workers && c->leaderless_ms &&
+	return c->leaderless_ms &&
 	       leader_wait_now_ms(c) < least(began_ms + c->o.leader_wait_ms,
 					     c->leaderless_ms + c->o.wait_ms);
 }
 
 /* ---- a call ---- */
 
-/* A call that a worker turns away also refreshes the worker set, which shows
+/* A call whose worker is unavailable also refreshes the worker set, which shows
  * whether there is a leader. */
 static bool call_lacks_leader(const struct cluster_call *call)
 {
-	if (call->how.target == CLUSTER_MASTER)
-		return true;
-	return call->cluster->outage.since_ms &&
-	       (call->wait == CLUSTER_WAIT_SET ||
-		call->wait == CLUSTER_WAIT_TICKET ||
-		cluster_was_turned_away(call));
+	return call->how.target == CLUSTER_MASTER ||
+	       call->cluster->outage.since_ms;
 }
 
 /* A caller that retries right after a timeout does not wait as long again. */

@@ -77,9 +77,9 @@ static const struct fault_kind {
 				       "are live, but the leader cannot "
 				       "connect to them" },
 	[FAULT_CACHE_DIR_FAILED] = { "cache_dir_failed",
-				     "find the directory with `acached admin "
-				     "logs -t worker:ID`, and free or replace "
-				     "its disk",
+				     "find the cause with `acached admin logs "
+				     "-t worker:ID`, and free or replace the "
+				     "disk",
 				     "worker",
 				     "has a cache directory that is full or "
 				     "out of service",
@@ -297,6 +297,34 @@ static void health_assess_masters(const struct health_facts *facts,
 			    "no entry can be forgotten");
 }
 
+static bool health_worker_has_failed_dir(const struct health_worker *w)
+{
+	return w->live && !w->decommissioned &&
+	       (w->dir_failed || w->no_capacity);
+}
+
+/* Appends the directories of the workers that the finished sentence names. */
+static void health_name_failed_dirs(const struct health_facts *facts,
+				    struct health_finding *f)
+{
+	const char *separator = ": ";
+	unsigned named = 0;
+
+	for (size_t i = 0; i < facts->n_workers && named < HEALTH_NAMED; i++) {
+		const struct health_worker *w = &facts->workers[i];
+
+		if (!health_worker_has_failed_dir(w))
+			continue;
+		named++;
+		if (!w->failed_dirs || !w->failed_dirs[0])
+			continue;
+		finding_append(f, "%s%s", separator, w->failed_dirs);
+		if (f->count > 1)
+			finding_append(f, " on worker %" PRIu32, w->id);
+		separator = "; ";
+	}
+}
+
 static void health_assess_workers(const struct health_facts *facts,
 				  struct health_result *out)
 {
@@ -317,8 +345,7 @@ static void health_assess_workers(const struct health_facts *facts,
 					   w);
 		if (health_worker_is_lost(w))
 			finding_add_worker(&out->faults[FAULT_WORKER_LOST], w);
-		else if (w->live && !w->decommissioned &&
-			 (w->dir_failed || w->no_capacity))
+		else if (health_worker_has_failed_dir(w))
 			finding_add_worker(&out->faults[FAULT_CACHE_DIR_FAILED],
 					   w);
 	}
@@ -436,6 +463,9 @@ void health_assess(const struct health_facts *facts, struct health_result *out)
 		out->verdict = HEALTH_DEGRADED;
 	}
 	health_add_causes(facts, out);
+	if (out->faults[FAULT_CACHE_DIR_FAILED].count)
+		health_name_failed_dirs(facts,
+					&out->faults[FAULT_CACHE_DIR_FAILED]);
 	if (no_leader->count || out->faults[FAULT_NO_WORKER].count)
 		out->verdict = HEALTH_DOWN;
 }

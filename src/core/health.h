@@ -68,6 +68,7 @@ struct health_worker {
 	bool unreachable; /* it sends heartbeats, but takes no connection */
 	bool no_capacity; /* all of its cache directories are out of service */
 	bool dir_failed;  /* a cache directory is full or out of service */
+	const char *failed_dirs; /* their paths; may be NULL or empty */
 	/* A mount whose storage only other workers can use, or NULL. */
 	const char *cut_off_from, *cut_off_cause;
 };

@@ -218,6 +218,7 @@ struct dir {
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
 	struct disk_streams streams;
 	struct chore *reaper, *checker, *measurer, *saver;
+	uint64_t checked_ms; /* see check_disk(); only the measurer uses it */
 	struct mover *mover; /* of what comes up to it, and goes down from */
 
 	/* Protected by store->mutex. */
@@ -309,7 +310,7 @@ struct store {
 	uint64_t idle_ms;
 	uint64_t min_free;
 	unsigned min_free_percent;
-	bool shares_disk;
+	bool shares_disk, checks_disks;
 	int pool; /* its descriptor, or -1 */
 	/* Serialize the changes to each shared file.  They are held over I/O,
 	 * and are taken before `mutex`. */
@@ -452,6 +453,7 @@ void dir_reap(struct dir *d, struct list *gone);
  * loop may use such a chore. */
 void dir_start_chore(struct chore *c, task_work_fn work);
 uint64_t dir_used_locked(const struct dir *d);
+bool dir_is_out_of_service(const struct dir *d);
 /* A disk that was full or read-only takes writes again. */
 void dir_resume_fills(struct dir *d);
 /* Its disk fails at the start already. */
@@ -800,6 +802,8 @@ void check_bad(struct entry *e, uint64_t offset);
 /* A read at `offset` has failed with `code`: unless that is a shortage of ours,
  * the file is damaged, or the disk is done for. */
 void check_failed(struct entry *e, int code, uint64_t offset);
+/* Calls dir_failed() if the disk fails reads, is gone or is read-only. */
+void check_disk(struct dir *d);
 /* All that is present has been compared. */
 void check_passed_locked(struct entry *e);
 /* Compares the pages from *page on, which it moves, until `budget` bytes were

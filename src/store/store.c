@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -123,6 +124,7 @@ int store_open(struct store **out, const struct store_options *options,
 	s->spare_history =
 		options->history_memory ? options->history_memory : UINT64_MAX;
 	s->shares_disk = options->shares_disk;
+	s->checks_disks = options->checks_disks;
 	s->min_free = options->min_free;
 	s->min_free_percent = options->min_free_percent;
 	s->threads = options->threads;
@@ -471,5 +473,19 @@ void store_totals(struct store *s, struct store_totals *out)
 	for (i = 0; i < s->n_dirs; i++)
 		if (s->dirs[i].service != OUT_OF_SERVICE)
 			add_dir_locked(&s->dirs[i], out);
+	mutex_unlock(&s->mutex);
+}
+
+void store_name_failed_dirs(struct store *s, char *out, size_t size)
+{
+	size_t len = 0;
+
+	out[0] = '\0';
+	mutex_lock(&s->mutex);
+	for (const struct dir *d = s->dirs; d < s->dirs + s->n_dirs; d++)
+		if (len < size && (d->service != IN_SERVICE || d->disk_full ||
+				   d->crowding == DISK_STARVED))
+			len += (size_t)snprintf(out + len, size - len, "%s%s",
+						len ? ", " : "", d->path);
 	mutex_unlock(&s->mutex);
 }

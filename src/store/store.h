@@ -81,6 +81,8 @@ struct store_options {
 	/* Bytes for the tables of drafts (drafts.h); 0: an eighth of what the
 	 * process may use. */
 	uint64_t draft_memory;
+	/* store_measure_disks() also checks that each disk still works. */
+	bool checks_disks;
 	/* Called on any thread when a directory goes out of service. */
 	void (*failed)(void *owner, const char *dir, const struct err *err);
 	void *owner;
@@ -410,6 +412,9 @@ struct store_totals {
 };
 
 void store_totals(struct store *s, struct store_totals *out);
+/* Writes the paths of the directories that `dirs_failed` and `dirs_starved`
+ * count, with commas between them.  A longer list is cut off. */
+void store_name_failed_dirs(struct store *s, char *out, size_t size);
 
 /*
  * The scrubber: reads all that is there from the disks, as fast as it may and

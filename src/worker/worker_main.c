@@ -394,6 +394,7 @@ static int open_store(struct worker_process *p, struct err *err)
 		.move_rate = p->env->config->worker_move_rate,
 		.scrub_rate = p->env->config->worker_scrub_rate,
 		.scrub_interval_ms = p->env->config->worker_scrub_interval,
+		.checks_disks = true,
 		.loop = p->loop,
 	};
 	int rv = cache_dirs_choose(&p->dirs, p->env, err);

@@ -24,10 +24,14 @@ def digest(data):
     return hashlib.sha1(data).hexdigest()
 
 
+def read_open(f):
+    os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    return digest(f.read())
+
+
 def read(path):
     with open(path, "rb") as f:
-        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        return digest(f.read())
+        return read_open(f)
 
 
 def save(path, tag, mode):

@@ -5,12 +5,14 @@ runs while no job does.  A *fault* is a context manager, which yields a pattern
 for the message that names it, and then repairs it.
 """
 
+import concurrent.futures
 import contextlib
 import signal
 import threading
 import time
 
 import acached
+import life_job
 from life_site import MASTER_PORT, STATE, TEAMS, WORKER_PORT
 from life_teams import SETS, SHARDS
 
@@ -319,6 +321,38 @@ def the_token_of_a_client_is_revoked(life):
 def cache_disks_are_full(life):
     with full_disks(life.some(life.site.workers)):
         yield "cache director(y that is|ies that are) full"
+
+
+@step(FAULTS, restarts=True)
+def a_cache_disk_vanishes(life):
+    node = life.one(life.site.workers)
+    # The worker may add files meanwhile.
+    node.sh("until rm -rf /disk1/acached; do :; done")
+    acached.wait_for("health names the disk",
+                     lambda: "/disk1/acached" in life.site.health(), 30, 0.5)
+    yield "out of service: /disk1/acached"
+    node.kill_tree()
+    node.start()
+
+
+@step(FAULTS, restarts=True)
+def masters_and_workers_end_under_an_open_file(life):
+    key = life.teams.below(life.data_set)[0]
+    path = life.one(life.site.clients).path("/mnt/data/" + key)
+    nodes = life.site.masters + life.site.workers
+    with open(path, "rb") as f:
+        for node in nodes:
+            node.kill_tree()
+        reading = concurrent.futures.ThreadPoolExecutor(1).submit(
+            life_job.read_open, f)
+        yield "no master (leads|answers)"
+        for node in nodes:
+            node.start()
+        assert reading.result(120) in life.teams.versions[key]
+
+
+# The short life of CI leaves these out.
+SLOW = {a_cache_disk_vanishes, masters_and_workers_end_under_an_open_file}
 
 
 @step(FAULTS)

@@ -48,10 +48,37 @@ bool client_grant_try_read(struct client_grant *g, void *buf, size_t len,
 	return true;
 }
 
+static int grant_read_byte_now(const struct client_grant *g, uint64_t offset)
+{
+	char byte;
+	const struct iovec iov = { &byte, 1 };
+
+	return preadv2(g->fd, &iov, 1, (off_t)offset, RWF_NOWAIT) < 0 ? -errno
+								      : 0;
+}
+
+/* A read at the end of the file needs no page. */
+bool client_grant_is_unreadable(const struct client_grant *g)
+{
+	return grant_read_byte_now(g, g->length) == -EIO;
+}
+
+/* A failed read leaves its page in the page cache, but without content. */
+bool client_grant_may_have_failed(const struct client_grant *g)
+{
+	int rv;
+
+	if (!page_cache_has(g->fd, 0, 1))
+		return false;
+	rv = grant_read_byte_now(g, 0);
+	return rv == -EOPNOTSUPP ? !page_cache_is_ready(g->fd, 0, 1) : rv != 0;
+}
+
 int client_grant_try_send(const struct client_grant *g, uint64_t len,
 			  uint64_t offset)
 {
-	const int fd = page_cache_seems_to_have(g->fd, offset, len)
+	const int fd = page_cache_seems_to_have(g->fd, offset, len) &&
+				       !client_grant_is_unreadable(g)
 			       ? fcntl(g->fd, F_DUPFD_CLOEXEC, 0)
 			       : -1;
 

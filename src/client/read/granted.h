@@ -18,6 +18,7 @@
 struct client_grant {
 	uint32_t worker;
 	int fd;
+	bool was_backing; /* for the passthrough of a mountpoint */
 
 	/* private */
 	atomic_uint refs;
@@ -48,3 +49,10 @@ int client_grant_try_send(const struct client_grant *g, uint64_t len,
 			  uint64_t offset);
 /* Counts a read that the caller has made from the descriptor itself. */
 void client_grant_count(uint64_t len);
+
+/* For readers that hand the file to the kernel, and so see none of its errors.
+ * Neither function waits for the disk. */
+/* Whether the file system refuses all reads, as it does after a shutdown. */
+bool client_grant_is_unreadable(const struct client_grant *g);
+/* Whether a read of the first page has failed, or is still under way. */
+bool client_grant_may_have_failed(const struct client_grant *g);

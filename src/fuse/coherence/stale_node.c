@@ -88,6 +88,27 @@ bool stale_refuses_open(fuse_req_t req, fuse_ino_t node)
 	       stale_refuse(req, node);
 }
 
+bool stale_replace_node(fuse_req_t req, fuse_ino_t node)
+{
+	struct fs_view *view = coherence_of(req)->view;
+	struct nodes *nodes = &view->nodes;
+	struct node *bound, *fresh;
+	struct attr a;
+
+	if (!nodes->table || !view_known(view, view_id(view, node), &a))
+		return false;
+	bound = nodes_of_file(nodes, attr_ino(&a));
+	if (bound && (bound->s.id != node || bound->write_handle))
+		return stale_refuse(req, node);
+	fresh = nodes_add(nodes, 0, &a);
+	if (!fresh)
+		return false;
+	if (bound) /* It is open, so the table has kept it. */
+		nodes_bind(nodes, bound, false);
+	nodes_bind(nodes, fresh, true);
+	return stale_refuse(req, node);
+}
+
 /* `live` is the file's latest version, or NULL if the master has none. */
 static void stale_reply_attr(struct request *r, const struct attr *live,
 			     bool unlinked)

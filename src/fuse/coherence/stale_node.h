@@ -26,6 +26,10 @@ void stale_announce_readers(struct coherence *coherence, uint64_t id);
  * replaced or removed after the lookup and may not be retained. */
 bool stale_refuses_open(fuse_req_t req, fuse_ino_t node);
 
+/* Leaves the node to those who have it open, and binds a new one to its file.
+ * Returns whether the OPEN must fail with ESTALE, to find that one. */
+bool stale_replace_node(fuse_req_t req, fuse_ino_t node);
+
 /* Whether `code` is the master's reply that a node of the request is stale. */
 bool stale_is_reported(const struct request *r, int code);
 

@@ -306,6 +306,11 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		open_for_pager(req, ino, unique);
 		return;
 	}
+	if (passthrough_has_failed(&reads->passthrough, ino) &&
+	    stale_replace_node(req, ino)) {
+		fuse_reply_err(req, ESTALE);
+		return;
+	}
 	prefetch_opened(reads->prefetch, id);
 	across_note_open(reads->across, id, (uint64_t)fuse_req_ctx(req)->pid);
 	if (known && client_grant_open(reads->env->client, id)) {

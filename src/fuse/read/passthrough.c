@@ -179,6 +179,23 @@ static bool grant_allows_direct(const struct client_grant *g)
 	return fd >= 0;
 }
 
+/* With other opens, the first page may well be on its way from the disk. */
+static bool grant_seems_to_fail(const struct client_grant *g,
+				const struct backing *others)
+{
+	return client_grant_is_unreadable(g) ||
+	       (g->was_backing && !others->id &&
+		client_grant_may_have_failed(g));
+}
+
+bool passthrough_has_failed(const struct passthrough *p, uint64_t id)
+{
+	const struct client_grant *g = map_get(&p->held, id);
+
+	return g && (client_grant_is_unreadable(g) ||
+		     (g->doubted && client_grant_may_have_failed(g)));
+}
+
 /* Whether this open uses passthrough.  On entry *b is the backing file of the
  * other opens, or zeroed; it is set if a new one is registered. */
 static bool passes(struct passthrough *p, fuse_req_t req,
@@ -194,7 +211,7 @@ static bool passes(struct passthrough *p, fuse_req_t req,
 		  : client_grant_get(p->client, a->id);
 	if (!session_has_passthrough(req))
 		outcome = METRIC_passthrough_no_kernel;
-	else if (!g)
+	else if (!g || grant_seems_to_fail(g, b))
 		outcome = METRIC_passthrough_not_local;
 	else if (p->backing == BACKING_FORBIDDEN && !b->id)
 		outcome = METRIC_passthrough_no_privilege;
@@ -205,6 +222,7 @@ static bool passes(struct passthrough *p, fuse_req_t req,
 	metric_add(outcome, 1);
 	if (outcome == METRIC_passthrough_used) {
 		metric_add(METRIC_passthrough_bytes, a->length);
+		g->was_backing = true;
 		g = map_put(&p->held, o->node, g);
 	}
 	if (g)

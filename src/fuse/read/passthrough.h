@@ -9,6 +9,11 @@
  * passthrough is not possible, the file is read through the page cache, and a
  * metric counts the reason.
  *
+ * The errors of a cache disk go straight to the program.  So each open looks
+ * for signs of one, and then does without passthrough.  If that read fails too,
+ * it goes to the worker, which drops the file and fetches it again.  A worker
+ * also checks its disks itself, and recalls all grants of one that has failed.
+ *
  * Runs on the mountpoint's event loop.
  */
 #pragma once
@@ -45,6 +50,10 @@ void passthrough_init(struct passthrough *p);
 
 /* Whether a granted file of that length will probably get passthrough. */
 bool passthrough_is_likely(const struct passthrough *p, uint64_t length);
+
+/* Whether the node is open with a backing file whose disk has failed.  Further
+ * opens then need another node. */
+bool passthrough_has_failed(const struct passthrough *p, uint64_t id);
 
 /* An OPEN that is to be answered. */
 struct passthrough_open {

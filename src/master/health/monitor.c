@@ -172,6 +172,7 @@ struct health_worker *health_monitor_workers(const struct health_monitor *h,
 		all[k->id - 1].live = k->live;
 		all[k->id - 1].unreachable = k->unreachable;
 		all[k->id - 1].dir_failed = k->dirs_failed > 0;
+		all[k->id - 1].failed_dirs = k->failed_dirs;
 		all[k->id - 1].no_capacity = k->capacity == 0;
 	}
 	return all;

@@ -487,6 +487,38 @@ static void take_evicted_pins(struct known_worker *k, schema_u64_array files)
 			k->evicted_pins[i] = by[RULE_PIN];
 }
 
+/* A worker whose disks have all failed can still read from the storage.  So it
+ * gets a token weight for as long as no worker with a disk is in service. */
+static uint64_t due_weight(const struct known_worker *k)
+{
+	if (k->capacity || !k->dirs_failed)
+		return epochs_steady_weight(k->weight, k->capacity);
+	for (size_t i = 0; i < k->w->n; i++) {
+		const struct known_worker *other = k->w->at[i];
+
+		if (other->live && other->capacity && !other->retired)
+			return 0;
+	}
+	return 1;
+}
+
+static void take_failed_dirs(struct known_worker *k,
+			     const schema_named_number_array *numbers)
+{
+	const size_t prefix = sizeof(NUMBER_DIRS_FAILED ":") - 1;
+
+	k->dirs_failed = number_named(numbers, NUMBER_DIRS_FAILED, 0);
+	k->failed_dirs[0] = '\0';
+	for (size_t i = 0; k->dirs_failed && i < numbers->n; i++) {
+		const schema_str name = numbers->at[i].name;
+
+		if (name.len > prefix &&
+		    !memcmp(name.ptr, NUMBER_DIRS_FAILED ":", prefix))
+			snprintf(k->failed_dirs, sizeof(k->failed_dirs), "%.*s",
+				 (int)(name.len - prefix), name.ptr + prefix);
+	}
+}
+
 static void take_storage_faults(struct known_worker *k,
 				schema_storage_fault_array faults)
 {
@@ -513,6 +545,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		       struct heartbeat_reply *reply)
 {
 	struct known_worker *k = workers_get(w, req->worker);
+	uint64_t weight;
 
 	*reply = (struct heartbeat_reply){ .epoch = w->epoch,
 					   .revocations = w->revocations };
@@ -526,7 +559,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	k->draft_bytes = number_named(&req->numbers, NUMBER_DRAFT_BYTES, 0);
 	k->draft_free =
 		number_named(&req->numbers, NUMBER_DRAFT_FREE, req->capacity);
-	k->dirs_failed = number_named(&req->numbers, NUMBER_DIRS_FAILED, 0);
+	take_failed_dirs(k, &req->numbers);
 	k->has_local_replicas =
 		number_named(&req->numbers, NUMBER_LOCAL_REPLICAS, 0);
 	k->hands_over = number_named(&req->numbers, NUMBER_HANDOVER, 0);
@@ -538,8 +571,9 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	for (size_t i = 0; i < req->throttled.n && i < STORAGE_FAULTS_MAX; i++)
 		k->throttled[k->n_throttled++] = req->throttled.at[i];
 	k->capacity = req->capacity;
-	if (k->weight != epochs_steady_weight(k->weight, k->capacity)) {
-		k->weight = k->capacity;
+	weight = due_weight(k);
+	if (k->weight != weight) {
+		k->weight = weight;
 		epochs_publish(k, false);
 		reply->epoch = w->epoch;
 	}

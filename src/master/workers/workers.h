@@ -60,6 +60,7 @@ struct known_worker {
 	uint32_t pool;                    /* likewise */
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
 	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */
+	char failed_dirs[160];            /* their paths, or "" */
 	uint64_t withheld;                /* see NUMBER_WITHHELD */
 	/* The entries that have the pins of its `evicted_pins`; or 0. */
 	uint64_t evicted_pins[WORKERS_EVICTED_PINS];

@@ -269,6 +269,16 @@ static enum service left_after(int code)
 		       : OUT_OF_SERVICE;
 }
 
+bool dir_is_out_of_service(const struct dir *d)
+{
+	bool is_out;
+
+	mutex_lock(&d->store->mutex);
+	is_out = d->service == OUT_OF_SERVICE;
+	mutex_unlock(&d->store->mutex);
+	return is_out;
+}
+
 void dir_resume_fills(struct dir *d)
 {
 	bool resumes;
@@ -309,6 +319,7 @@ void dir_failed(struct dir *d, int code, const char *doing)
 {
 	enum service left = left_after(code), was;
 	struct store *s = d->store;
+	struct buffer granted = { 0 };
 	struct err err = { 0 };
 	struct list gone;
 	struct entry *e;
@@ -325,9 +336,14 @@ void dir_failed(struct dir *d, int code, const char *doing)
 		s->totals.dirs_failed += was == IN_SERVICE;
 	}
 	while (d->service == OUT_OF_SERVICE &&
-	       (e = dir_next_locked(d, &d->entries)))
+	       (e = dir_next_locked(d, &d->entries))) {
+		if (e->grants)
+			*(uint64_t *)buffer_add(&granted, sizeof(uint64_t)) =
+				e->node.id;
 		dir_doom_locked(e, &gone);
+	}
 	mutex_unlock(&s->mutex);
+	space_recall_grants(s, &granted);
 	dir_remove_all(&gone);
 	if (left <= was)
 		return;

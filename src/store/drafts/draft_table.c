@@ -202,12 +202,8 @@ bool dir_takes_drafts(const struct dir *d)
 static bool get_state(const struct branch *b, uint64_t edit_seq,
 		      struct store_draft_state *out)
 {
-	const struct dir *d = b->log->named.folder->dir;
-	bool lost;
+	const bool lost = dir_is_out_of_service(b->log->named.folder->dir);
 
-	mutex_lock(&d->store->mutex);
-	lost = d->service == OUT_OF_SERVICE;
-	mutex_unlock(&d->store->mutex);
 	*out = (struct store_draft_state){
 		.ino = b->ino,
 		.bytes = b->log->bytes,

@@ -153,6 +153,7 @@ static struct branch *share_base(struct store *s,
 	struct view view;
 
 	if (!log || log->failed || log->damaged || log->leaving ||
+	    dir_is_out_of_service(log->named.folder->dir) ||
 	    log->named.folder->inherited || start->base == start->draft ||
 	    start->length > branch_length(base, start->base_seq))
 		return NULL;
@@ -312,6 +313,11 @@ static int plan_write(struct draft_job *job)
 		return err_set(&job->req->err, -EIO,
 			       "%s: the file's unpersisted data is damaged on "
 			       "this disk",
+			       f->folder->dir->path);
+	if (req->sync && dir_is_out_of_service(f->folder->dir))
+		return err_set(&job->req->err, -EIO,
+			       "%s: the cache directory is out of service: see "
+			       "the worker's log",
 			       f->folder->dir->path);
 	if (!b->ends.n)
 		add_edit(job, &cut, PIECE_LAST);

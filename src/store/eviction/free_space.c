@@ -361,6 +361,7 @@ static ssize_t free_space_work(struct task *t)
 	struct space excess;
 	bool is_full;
 
+	check_disk(d);
 	free_space_measure(d);
 	(void)space_lacks_inodes(d);
 	mutex_lock(&d->store->mutex);

@@ -5,12 +5,18 @@
  * A corrupt file is dropped and fetched again, and so is one whose read fails
  * with `EIO`.  After 16 such errors, or after a failed write, the directory is
  * taken out of service.  A full or read-only disk is still read.
+ *
+ * Local readers use their grants without the worker, which may then never touch
+ * the disk.  So check_disk() reads from it about once a second, past the page
+ * cache, and writes nothing.  Only errors count, and never the time taken: a
+ * slow disk merely delays its next check.
  */
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -23,6 +29,9 @@
 /* Reads that may fail before a disk is given up: a few bad sectors cost their
  * files, not all that lies beside them. */
 #define MAX_BAD_READS 16
+
+/* Between two checks of a disk, at least.  Heartbeats start them. */
+#define CHECK_DISK_MS 500
 
 void check_bad(struct entry *e, uint64_t offset)
 {
@@ -173,4 +182,63 @@ int64_t check_pages(struct entry *e, uint64_t *page, uint64_t budget,
 	free(room);
 	close(fd);
 	return n < 0 ? n : (int64_t)total;
+}
+
+/* ---- the disk as a whole ---- */
+
+/* Shortages, timeouts and missing files say nothing about the disk. */
+static bool check_is_disk_error(ssize_t code)
+{
+	return code == -EIO || code == -ENXIO || code == -ENODEV ||
+	       code == -ENODATA || code == -ENOLINK || code == -EREMOTEIO ||
+	       code == -EUCLEAN || code == -EBADMSG || code == -ESTALE ||
+	       code == -ENOTCONN || code == -ESHUTDOWN;
+}
+
+/* Reads the start of a file, from the disk itself where that is possible. */
+static ssize_t check_read_start(const struct dir *d, const char *name)
+{
+	_Alignas(DISK_UNIT) char buf[DISK_UNIT];
+	const int fd = openat(d->fd, name, O_RDONLY | O_CLOEXEC);
+	ssize_t n;
+
+	if (fd < 0)
+		return -errno;
+	(void)fcntl(fd, F_SETFL, O_DIRECT);
+	n = pread(fd, buf, sizeof(buf), 0);
+	n = n < 0 ? -errno : n;
+	close(fd);
+	return n;
+}
+
+/* After an error, ext4 may refuse writes although statvfs() shows no flag. */
+static bool check_is_read_only(const struct dir *d)
+{
+	const int fd = openat(d->fd, "lock", O_WRONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return errno == EROFS;
+	close(fd);
+	return false;
+}
+
+void check_disk(struct dir *d)
+{
+	const uint64_t now_ms = use_now_ms(d->store);
+	struct stat st;
+	ssize_t n;
+
+	if (!d->store->checks_disks || dir_is_out_of_service(d) ||
+	    now_ms < d->checked_ms + CHECK_DISK_MS)
+		return;
+	d->checked_ms = now_ms;
+	n = check_read_start(d, "lock");
+	/* One bad sector must not cost the whole disk. */
+	if (check_is_disk_error(n) &&
+	    check_is_disk_error(check_read_start(d, "index")))
+		dir_failed(d, (int)n, "read");
+	else if (n == -ENOENT && fstat(d->fd, &st) == 0 && !st.st_nlink)
+		dir_failed(d, -ENOENT, "open");
+	else if (check_is_read_only(d))
+		dir_failed(d, -EROFS, "write");
 }

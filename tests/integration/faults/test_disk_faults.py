@@ -1,15 +1,22 @@
-"""Disks that fail below a running cluster: below journals, below logs."""
+"""Disks that fail below a running cluster: below journals, logs and caches."""
 
+import contextlib
 import errno
+import fcntl
 import json
+import mmap
 import os
 import re
+import shutil
+import struct
 import subprocess
 
 import acached
 import data
+import library
 import pytest
 from fault_fs import CHANGES, FaultFs, WRITE
+from fileio import get, noise, put
 from quorum import Masters
 
 
@@ -139,3 +146,141 @@ def test_a_dump_shows_what_is_only_on_disk_too(cluster, workdir):
             counts["cluster"] += 1
     assert indexes == sorted(indexes)
     assert counts == {"cluster": 1, "learn": links}
+
+
+# ---- cache disks ----
+
+FILES = {"f%d" % i: noise(300000, i) for i in range(6)}
+
+
+class CacheDisk:
+    """An ext4 on a loop device."""
+
+    def __init__(self, where):
+        self.where, self.cache = where, where + "/cache"
+        self.sh('mkdir "$1"; truncate -s 64M "$1.img"; mkfs.ext4 -q "$1.img"; '
+                'mount -o loop,errors=continue "$1.img" "$1"')
+
+    def sh(self, script):
+        subprocess.run(["sh", "-ec", script, "sh", self.where], check=True)
+
+    def forget_pages(self):
+        self.sh('sync -f "$1"; find "$1/cache" -type f -exec '
+                'dd if={} iflag=nocache count=0 status=none ";"')
+
+    def shut_down(self):
+        fd = os.open(self.where, os.O_RDONLY)
+        fcntl.ioctl(fd, 0x8004587d, struct.pack("I", 2))  # EXT4_IOC_SHUTDOWN
+        os.close(fd)
+
+    def fail_reads(self):
+        """The file system stays up, and all that is beyond the device fails."""
+        self.sh('truncate -s 0 "$1.img"; '
+                'losetup -c "$(findmnt -no SOURCE "$1")"')
+
+    def turn_read_only(self):
+        self.sh('mount -o remount,errors=remount-ro "$1"; '
+                'device=$(findmnt -no SOURCE "$1"); '
+                'echo test >"/sys/fs/ext4/${device##*/}/trigger_fs_error"')
+
+    def vanish(self):
+        shutil.rmtree(self.cache)
+
+
+@pytest.fixture
+def cache_disk(workdir, cluster):
+    if os.geteuid() or not os.path.exists("/dev/loop-control"):
+        pytest.skip("a loop device needs root")
+    os.makedirs(cluster.storage)
+    for name, content in FILES.items():
+        put(os.path.join(cluster.storage, name), content)
+    disk = CacheDisk(os.path.join(workdir, "disk"))
+    try:
+        yield disk
+    finally:
+        cluster.destroy()
+        disk.sh('umount -l "$1"')
+
+
+def read_files(top):
+    assert all(get(os.path.join(top, n)) == c for n, c in FILES.items())
+
+
+def start_with_grants(cluster, disk, *more):
+    cluster.start("--ufs", "file://" + cluster.storage, "--set",
+                  "worker.dirs=%s=30M" % disk.cache, *more)
+    cluster.fs("load", "/")
+    cluster.wait_idle()
+    read_files(cluster.mountpoint)
+    disk.forget_pages()
+
+
+def wait_named(cluster, disk):
+    acached.wait_for("health names the disk", lambda: disk.cache in json.dumps(
+        cluster.report()["health"]), 30)
+
+
+@pytest.mark.parametrize("fault", ["shut_down", "fail_reads", "turn_read_only",
+                                   "vanish"])
+def test_a_cache_disk_that_nobody_uses_is_named(cluster, cache_disk, fault):
+    start_with_grants(cluster, cache_disk)
+    reader = library.Library(library.beside(cluster.program),
+                             state_dir=cluster.state)
+    opened = {name: reader.open("/" + name) for name in FILES}
+    for f in opened.values():
+        f.read(1, 0)
+    cache_disk.forget_pages()
+    getattr(cache_disk, fault)()
+    wait_named(cluster, cache_disk)
+    read_files(cluster.mountpoint)
+    for name, f in opened.items():
+        assert f.read(1 << 20, 0) == FILES[name]
+        f.close()
+    reader.disconnect()
+
+
+@pytest.mark.parametrize("fault", ["shut_down", "fail_reads"])
+def test_the_next_open_avoids_a_failed_disk(cluster, cache_disk, fault):
+    start_with_grants(cluster, cache_disk)
+    getattr(cache_disk, fault)()
+    for name in FILES:
+        with contextlib.suppress(OSError):
+            get(cluster.at(name))
+        assert get(cluster.at(name)) == FILES[name]
+
+
+@pytest.mark.parametrize("options", ["ro", "writable"])
+def test_an_open_file_of_a_failed_disk_can_be_opened_again(
+        cluster, cache_disk, options):
+    start_with_grants(cluster, cache_disk, "-o", options)
+    with open(cluster.at("f0"), "rb") as first:
+        inode = os.fstat(first.fileno()).st_ino
+        cache_disk.shut_down()
+        with open(cluster.at("f0"), "rb") as f, \
+                mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as m:
+            assert f.read() == m[:] == FILES["f0"]
+            assert os.fstat(f.fileno()).st_ino == inode
+    read_files(cluster.mountpoint)
+
+
+def test_unpersisted_files_leave_a_failed_disk(cluster, cache_disk):
+    """The other worker has the second replica.  All readers are remote."""
+    cluster.master_node("--set", "replication.durable=2")
+    cluster.worker_node("w0", "--set", "worker.dirs=%s=30M" % cache_disk.cache)
+    other = cluster.worker_node("w1")
+    cluster.wait_workers(2)
+    cluster.fs("mount", "--writable", "--write-type", "must_cache", "/",
+               "file://" + cluster.storage)
+    node = cluster.fuse_node("f", "-o", "writable")
+    cluster.fs("load", "/")
+    put(node.at("saved"), FILES["f0"])
+    cluster.worker_node("w2")
+    cluster.wait_workers(3)
+    cache_disk.shut_down()
+    wait_named(cluster, cache_disk)
+    read_files(node.at())
+    acached.wait_for("the third worker has a replica", lambda: any(
+        w["id"] == 3 and w["numbers"]["drafts"]
+        for w in cluster.workers().values()), 60)
+    other.kill()
+    assert get(node.at("saved")) == FILES["f0"]

@@ -163,7 +163,7 @@ def test_a_short_life(site):
     life.take(steps.a_client_cannot_connect_to_the_workers)
     assert life.named
     for _ in range(5):
-        life.take(life.draw())
+        life.take(life.draw(without=steps.SLOW))
 
 
 @pytest.mark.failover

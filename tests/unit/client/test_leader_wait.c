@@ -121,15 +121,39 @@ static void a_stop_limits_all_waits(void **state ATTR_UNUSED)
 	assert_true(second.done);
 }
 
-static void the_wait_for_a_worker_is_as_usual(void **state ATTR_UNUSED)
+static void call_a_stopped_worker(void (*meanwhile)(void))
 {
 	start(&first, client_worker_report(1));
 	fake_run(&fake, 100);
 	assert_true(first.done);
-	stop_masters();
+	if (meanwhile)
+		meanwhile();
 	fake_stop(&fake.worker[0]);
 	start(&first, client_worker_report(1));
+}
+
+static void the_wait_for_a_worker_is_as_usual(void **state ATTR_UNUSED)
+{
+	call_a_stopped_worker(NULL);
 	assert_times_out_in(&first, USUAL_MS);
+}
+
+static void without_a_leader_a_worker_may_have_moved(void **state ATTR_UNUSED)
+{
+	call_a_stopped_worker(stop_masters);
+	assert_times_out_in(&first, LONG_MS);
+}
+
+static void a_worker_has_the_usual_time_afterwards(void **state ATTR_UNUSED)
+{
+	call_a_stopped_worker(stop_masters);
+	fake_run(&fake, 3 * USUAL_MS);
+	fake_start(&fake.master[1]);
+	fake_run(&fake, USUAL_MS - 2000);
+	assert_false(first.done);
+	fake_run(&fake, 5000);
+	assert_true(first.done);
+	assert_int_equal(first.code, -ETIMEDOUT);
 }
 
 static void the_wait_may_be_shorter_than_usual(void **state ATTR_UNUSED)
@@ -147,4 +171,6 @@ TEST_MAIN(TEST_WITH(a_call_outlasts_an_outage),
 	  TEST_WITH(a_call_that_is_hurried_late_ends_soon),
 	  TEST_WITH(a_stop_limits_all_waits),
 	  TEST_WITH(the_wait_for_a_worker_is_as_usual),
+	  TEST_WITH(without_a_leader_a_worker_may_have_moved),
+	  TEST_WITH(a_worker_has_the_usual_time_afterwards),
 	  TEST_WITH(the_wait_may_be_shorter_than_usual))

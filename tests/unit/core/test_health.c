@@ -116,6 +116,11 @@ static void make_healthy(size_t n_workers)
 	R(a_cache_disk_has_failed, workers[0].dir_failed = true, DEGRADED,     \
 	  "cache_dir_failed: worker 1 (gpu, gpu:7001) has a cache directory "  \
 	  "that is full or out of service\n")                                  \
+	R(a_failed_disk_is_named,                                              \
+	  (workers[0].dir_failed = true, workers[0].failed_dirs = "/ssd1"),    \
+	  DEGRADED,                                                            \
+	  "cache_dir_failed: worker 1 (gpu, gpu:7001) has a cache directory "  \
+	  "that is full or out of service: /ssd1\n")                           \
 	R(the_only_cache_disk_has_failed,                                      \
 	  (facts.n_workers = 1, workers[0].no_capacity = true), DOWN,          \
 	  "no_worker: no live worker has a usable cache directory\n"           \

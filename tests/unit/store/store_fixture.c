@@ -52,6 +52,7 @@ void store_start(void)
 		.threads = f.threads,
 		.scrub_rate = f.scrub_rate,
 		.scrub_interval_ms = f.scrub_interval_ms,
+		.checks_disks = f.checks_disks,
 		.loop = f.loop,
 		.failed = on_failed,
 	};

@@ -20,6 +20,7 @@ struct fixture {
 	uint64_t idle_ms;
 	const uint8_t *cluster; /* NULL: as the directory knows */
 	uint64_t scrub_rate, scrub_interval_ms;
+	bool checks_disks;
 	unsigned threads;         /* 0: on a simulated loop */
 	unsigned failures;        /* of directories, as reported */
 	struct store_rules rules; /* of files that are filled */

@@ -288,6 +288,57 @@ static void a_disk_that_cannot_read_goes_out(void **state ATTR_UNUSED)
 	assert_int_equal(fill(30, 100 * KIB), -ENOSPC);
 }
 
+static void start_checking(void)
+{
+	store_stop();
+	f.checks_disks = true;
+	store_start();
+	fill(1, 100 * KIB);
+	close(store_grant(f.store, 1));
+	heartbeat();
+	assert_int_equal(f.failures, 0);
+}
+
+static void an_unused_disk_fails_and_recalls_grants(void **state ATTR_UNUSED)
+{
+	char named[256];
+
+	start_checking();
+	fail_from_now(PREAD, 0, EIO);
+	heartbeat();
+	assert_int_equal(f.failures, 1);
+	assert_int_equal(totals().files, 0);
+	assert_int_equal(f.n_let_go, 1);
+	assert_int_equal(f.let_go[0], 1);
+	store_name_failed_dirs(f.store, named, sizeof(named));
+	assert_string_equal(named, f.dir);
+}
+
+static void shortages_and_timeouts_fail_no_check(void **state ATTR_UNUSED)
+{
+	static const int codes[] = { EMFILE, ENOMEM, ETIMEDOUT, EAGAIN };
+
+	start_checking();
+	for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
+		fail_from_now(OPEN, 0, codes[i]);
+		heartbeat();
+	}
+	assert_int_equal(f.failures, 0);
+}
+
+static void a_check_finds_a_read_only_disk(void **state ATTR_UNUSED)
+{
+	start_checking();
+	fail_from_now(OPEN, 0, EROFS);
+	heartbeat();
+	assert_int_equal(totals().dirs_failed, 1);
+	assert_int_equal(f.n_let_go, 0);
+	fault.on = false;
+	heartbeat();
+	assert_int_equal(totals().dirs_failed, 0);
+	assert_int_equal(read_all(1, 100 * KIB), 100 * KIB);
+}
+
 static void a_disk_that_fails_at_the_start(enum call call, int error)
 {
 	fill(1, 100 * KIB);
@@ -470,6 +521,9 @@ TEST_MAIN(FAULT_TEST(a_full_disk_caches_as_soon_as_it_has_room),
 	  FAULT_TEST(eio_of_an_open), FAULT_TEST(eio_of_a_length),
 	  FAULT_TEST(a_bad_sector_costs_its_file),
 	  FAULT_TEST(a_disk_that_cannot_read_goes_out),
+	  FAULT_TEST(an_unused_disk_fails_and_recalls_grants),
+	  FAULT_TEST(shortages_and_timeouts_fail_no_check),
+	  FAULT_TEST(a_check_finds_a_read_only_disk),
 	  FAULT_TEST(eio_at_the_start), FAULT_TEST(no_space_at_the_start),
 	  FAULT_TEST(too_many_files_is_not_the_disks_fault),
 	  FAULT_TEST(granted_files_of_a_failed_disk_can_be_let_go),
