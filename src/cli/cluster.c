@@ -8,10 +8,12 @@
 
 #include "base/mem.h"
 #include "cli/cli.h"
+#include "cli/node_cluster.h"
 #include "launch/find_mountpoint.h"
 #include "launch/process.h"
 #include "rpc/transport.h"
 #include "runtime/loop/loop_uv.h"
+#include "runtime/network/address.h"
 #include "runtime/network/this_host.h"
 #include "runtime/secrets/crypto.h"
 #include "security/local_login.h"
@@ -116,10 +118,26 @@ static void cli_take_login(struct cli *cli, struct login *login)
 	cli->has_key = login && login->key;
 }
 
+/* A master may have been started with a configuration that this command lacks.
+ * It admits its own account without the key, and says where that is. */
+static void cli_ask_for_key_file(struct cli *cli)
+{
+	struct node_cluster c = { 0 };
+
+	if (!cli->cluster || !address_is_unix(cli->cluster) ||
+	    strchr(cli->cluster, ',') || !cli->key_file ||
+	    access(cli->key_file, F_OK) == 0)
+		return;
+	if (node_cluster_ask_at(cli, cli->cluster, &c) && c.key_file) {
+		free(cli->key_file);
+		cli->key_file = mem_str(c.key_file);
+	}
+	node_cluster_close(&c);
+}
+
 int cli_need_key(struct cli *cli)
 {
-	struct login_options o = { .use = LOGIN_FOR_ADMIN,
-				   .key_file = cli->key_file };
+	struct login_options o = { .use = LOGIN_FOR_ADMIN };
 	struct config config;
 	struct login *login;
 	int rv;
@@ -131,12 +149,22 @@ int cli_need_key(struct cli *cli)
 			&cli->err, -ENOKEY,
 			"the cluster key is required, but this command uses %s",
 			cli->login->source);
+	cli_ask_for_key_file(cli);
+	o.key_file = cli->key_file;
 	if (config_load(&config, cli->config_file, NULL, NULL) == 0)
 		o.config = &config;
 	rv = login_open(&login, &o, NULL, &cli->err);
 	if (o.config)
 		config_close(&config);
 	cli_take_login(cli, login);
+	if (rv == -ENOENT) {
+		const struct err cause = cli->err;
+
+		err_set(&cli->err, rv,
+			"%s; name the cluster's configuration with --config or "
+			"ACACHED_CONFIG",
+			cause.msg);
+	}
 	return rv;
 }
 

@@ -36,15 +36,21 @@ static int node_cluster_on_settings(void *arg, const void *reply)
 	return 0;
 }
 
+bool node_cluster_ask_at(struct cli *cli, const char *address,
+			 struct node_cluster *out)
+{
+	return cli_call_at(cli, address, WAIT_MS, client_settings(),
+			   node_cluster_on_settings, out) == 0;
+}
+
 bool node_cluster_ask(struct cli *cli, const struct node_role *role,
 		      struct node_cluster *out)
 {
 	char *address = mem_printf("unix:%s/sock", role->folder);
-	const int rv = cli_call_at(cli, address, WAIT_MS, client_settings(),
-				   node_cluster_on_settings, out);
+	const bool answered = node_cluster_ask_at(cli, address, out);
 
 	free(address);
-	return rv == 0;
+	return answered;
 }
 
 void node_cluster_close(struct node_cluster *c)

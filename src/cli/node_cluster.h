@@ -20,6 +20,9 @@ struct node_cluster {
  * zeroed by the caller, and released with node_cluster_close(). */
 bool node_cluster_ask(struct cli *cli, const struct node_role *role,
 		      struct node_cluster *out);
+/* The same for the process at `address`. */
+bool node_cluster_ask_at(struct cli *cli, const char *address,
+			 struct node_cluster *out);
 void node_cluster_close(struct node_cluster *c);
 
 /* Gives `cli` the node's key if that is readable, and returns the addresses to

@@ -88,6 +88,7 @@ libcore_a_SOURCES += %D%/namespace/tree/rename_log.c %D%/namespace/tree/rename_l
 libcore_a_SOURCES += %D%/namespace/tree/inode_segments.c
 libcore_a_SOURCES += %D%/namespace/tree/splits.h
 libcore_a_SOURCES += %D%/namespace/tree/subtree.c %D%/namespace/tree/subtree.h
+libcore_a_SOURCES += %D%/namespace/tree/restored.c %D%/namespace/tree/restored.h
 libcore_a_SOURCES += %D%/namespace/tree/uncompared.c %D%/namespace/tree/uncompared.h
 libcore_a_SOURCES += %D%/namespace/tree/tree.h
 libcore_a_SOURCES += %D%/namespace/tree/version.c %D%/namespace/tree/version.h

@@ -17,5 +17,7 @@ bool ufs_local_may_be_image(const char *uri);
 enum { UFS_ROOT_RECORD_BYTES = 8192 };
 
 /* Writes the text that later instances of this file:// storage should get as
- * ufs_env.root_record, which may be empty.  Any thread; does not block. */
-void ufs_local_root_record(struct ufs *u, char out[UFS_ROOT_RECORD_BYTES]);
+ * ufs_env.root_record, which may be empty.  A root that cannot be unmounted
+ * gets one only with `always`.  Any thread; does not block. */
+void ufs_local_root_record(struct ufs *u, bool always,
+			   char out[UFS_ROOT_RECORD_BYTES]);

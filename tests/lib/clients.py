@@ -11,8 +11,9 @@ Python process.
 A script receives its arguments as variables and sets `result`; both are passed
 as JSON.  Variables persist between scripts, so a client starts only once.  The
 clients are boto3, datasets, deltalake, duckdb, hadoop_tools, lance, mlflow,
-pyarrow, pyspark, s3_readers, s3torch and transformers.  `contrib/install-deps
---test` installs them; a test is skipped if its client is missing.
+pyarrow, pyspark, pyspark_current, s3_readers, s3torch and transformers.
+`contrib/install-deps --test` installs them; a test is skipped if its client is
+missing.
 """
 
 import contextlib

@@ -143,6 +143,9 @@ def results_are_uploaded_again(life):
 def the_masters_are_restored_from_a_backup(life):
     first, *others = life.site.masters
     first.sh("rm -f /backup/*; acached admin backup /backup")
+    keys = life.teams.below(life.data_set)
+    life.teams.upload(keys[0])
+    life.teams.delete(keys[-1])
     for node in life.site.masters:
         node.kill_tree()
         node.wipe()

@@ -51,6 +51,7 @@ CI_MODULES = (
     "metadata/test_missing_names.py",
     "metadata/test_opening_by_path.py",
     "operations/test_released*.py",
+    "operations/test_restored_names.py",
     "persist/*",
     "read/test_across_files.py",
     "read/test_pager.py",

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "api/webhdfs/locality.h"
+#include "api/webhdfs/operations.h"
 
 #define BLOCKS_MAX 16384 /* per response */
 #define SEARCHES   3
@@ -174,7 +175,7 @@ static void respond(struct api_request *req)
 		body = mem_printf(
 			"{\"BlockLocations\":{\"BlockLocation\":[%s]}}",
 			blocks);
-	api_respond(req, 200, "application/json", body, strlen(body));
+	api_respond(req, 200, webhdfs_json_type(req), body, strlen(body));
 }
 
 static void search(struct api_request *req);

@@ -6,7 +6,6 @@
 
 #include "api/webhdfs/webhdfs.h"
 
-#define WEBHDFS_JSON  "application/json"
 #define WEBHDFS_BYTES "application/octet-stream"
 
 /* The parameter in the redirect of OPEN that holds the file's version ID. */
@@ -18,6 +17,9 @@
 /* The extended attribute that holds, in decimal, the block size that the writer
  * requested.  It is set only if it affects the file's checksum. */
 #define WEBHDFS_BLOCK_SIZE_NAME "trusted.acached.blocksize"
+
+/* response.c.  Returns the Content-Type of a JSON response, or NULL. */
+const char *webhdfs_json_type(struct api_request *req);
 
 /* parameters.c.  On error these respond, like the parsers in webhdfs.h. */
 

@@ -22,6 +22,16 @@
 
 /* ---- success ---- */
 
+/* The client jars of Hadoop 3.5 lack the class that parses a Content-Type, and
+ * fail on any.  All Hadoop clients accept JSON without one.  They do not name
+ * themselves, so this applies to all users of Java's HTTP client. */
+const char *webhdfs_json_type(struct api_request *req)
+{
+	const char *agent = api_request_header(req, "User-Agent");
+
+	return agent && strstr(agent, "Java/") ? NULL : "application/json";
+}
+
 static void respond_json(struct api_request *req, unsigned status,
 			 json_t *value)
 {
@@ -29,7 +39,8 @@ static void respond_json(struct api_request *req, unsigned status,
 
 	json_decref(value);
 	if (body)
-		api_respond(req, status, WEBHDFS_JSON, body, strlen(body));
+		api_respond(req, status, webhdfs_json_type(req), body,
+			    strlen(body));
 	else
 		api_respond(req, 500, NULL, NULL, 0);
 }

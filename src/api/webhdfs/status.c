@@ -192,12 +192,13 @@ static void send_page(struct status_listing *l)
 		l->streams = true;
 		l->source =
 			(struct api_body_source){ listing_fill, listing_close };
-		api_respond_stream(l->request, 200, WEBHDFS_JSON,
+		api_respond_stream(l->request, 200,
+				   webhdfs_json_type(l->request),
 				   HTTP_LENGTH_UNKNOWN, &l->source);
 	} else {
 		free(l->after);
-		api_respond(l->request, 200, WEBHDFS_JSON, l->json.at,
-			    l->json.len);
+		api_respond(l->request, 200, webhdfs_json_type(l->request),
+			    l->json.at, l->json.len);
 	}
 }
 
@@ -426,7 +427,7 @@ static void on_link_found(struct api_request *req, int code,
 	text_add(&json, "{\"Path\":");
 	hdfs_name_quote(&json, found->attr.target.ptr, found->attr.target.len);
 	text_add(&json, "}");
-	api_respond(req, 200, WEBHDFS_JSON, json.at, json.len);
+	api_respond(req, 200, webhdfs_json_type(req), json.at, json.len);
 }
 
 void webhdfs_getlinktarget(struct api_request *req)

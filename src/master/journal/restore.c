@@ -22,6 +22,7 @@
 #include "base/cluster_id.h"
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "core/namespace/tree/restored.h"
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
 #include "master/journal/image_file.h"
@@ -160,6 +161,7 @@ static int create_cluster(const struct restore *r, int fd,
 	if (rv)
 		return rv;
 	adopt_namespace(r, fd, b, ns, member.uuid);
+	restored_mark_all(ns);
 	rv = save_image(r->checkpoints, b->index, ns, err);
 	if (rv)
 		return rv;

@@ -12,6 +12,7 @@
 #include "base/path.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/tree/restored.h"
 #include "core/policy/miss_policy.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/tree_size.h"
@@ -71,7 +72,8 @@ static struct namespace *tree(const struct loader *l)
 
 static bool is_checkable(const struct loader *l, const struct inode_view *dir)
 {
-	return dir->complete_ms && !persist_ops_hide_dir(tree(l), dir->id);
+	return dir->complete_ms && !restored_has(tree(l), dir->id) &&
+	       !persist_ops_hide_dir(tree(l), dir->id);
 }
 
 /* Returns NULL unless the mount's names can be checked now.  Only object stores

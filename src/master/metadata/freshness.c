@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/tree/restored.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 
@@ -18,11 +20,12 @@
 #include "runtime/report/log_job.h"
 
 enum {
-	TIMEOUT_MS = 2000,  /* how long a client waits for the storage */
-	JOB_MS = 10000,     /* the same in a job, after each pause */
-	EXPIRED_MS = 20000, /* the same after freshness_expire() */
-	RETRY_MS = 5000,    /* between probes of an unreachable storage */
-	ASKED_MAX = 65536,  /* names in each map */
+	TIMEOUT_MS = 2000,   /* how long a client waits for the storage */
+	JOB_MS = 10000,      /* the same in a job, after each pause */
+	EXPIRED_MS = 20000,  /* the same after freshness_expire() */
+	RESTORED_MS = 10000, /* the same for the names of a backup */
+	RETRY_MS = 5000,     /* between probes of an unreachable storage */
+	ASKED_MAX = 65536,   /* names in each map */
 	EXPIRED_BITS = 1 << 24,
 	/* After this many were used without a pause, guesses do not expire. */
 	GUESSES_ENOUGH = 32,
@@ -45,9 +48,10 @@ struct revalidation_request {
 	struct loader *l;
 	struct revalidation *waiter; /* NULL: already notified */
 	uint32_t mount;
-	uint64_t id;    /* the inode being looked up; 0 for a listing */
-	uint64_t dir;   /* the directory being listed; 0 for a lookup */
-	unsigned pages; /* pages received when the timer last fired */
+	uint64_t id;      /* the inode being looked up; 0 for a listing */
+	uint64_t dir;     /* the directory being listed; 0 for a lookup */
+	bool is_restored; /* It checks names of a backup. */
+	unsigned pages;   /* pages received when the timer last fired */
 };
 
 static struct namespace *tree(const struct loader *l)
@@ -62,6 +66,8 @@ void freshness_init(struct freshness *f)
 	map_init(&f->renewed);
 	map_init(&f->asked[0]);
 	map_init(&f->asked[1]);
+	map_init(&f->tried[0]);
+	map_init(&f->tried[1]);
 	map_init(&f->guesses[0]);
 	map_init(&f->guesses[1]);
 }
@@ -78,6 +84,8 @@ void freshness_close(struct freshness *f)
 	map_close(&f->renewed);
 	map_close(&f->asked[0]);
 	map_close(&f->asked[1]);
+	map_close(&f->tried[0]);
+	map_close(&f->tried[1]);
 	map_close(&f->guesses[0]);
 	map_close(&f->guesses[1]);
 }
@@ -209,16 +217,21 @@ static bool was_listed(const struct loader *l, const struct inode_view *dir,
 	return listing_age_ms(l, dir) < interval_ms;
 }
 
-static uint64_t lookup_age_ms(const struct loader *l,
-			      const struct inode_view *v)
+static uint64_t age_in(const struct loader *l, const struct map asked[2],
+		       const struct inode_view *v)
 {
 	const uint64_t hash = hash_of(v);
-	const struct map *asked = l->fresh.asked;
 	uintptr_t at = (uintptr_t)map_get(&asked[0], hash);
 
 	if (!at)
 		at = (uintptr_t)map_get(&asked[1], hash);
 	return at ? loop_now_ms(l->o.loop) - (at - 1) : UINT64_MAX;
+}
+
+static uint64_t lookup_age_ms(const struct loader *l,
+			      const struct inode_view *v)
+{
+	return age_in(l, l->fresh.asked, v);
 }
 
 uint64_t freshness_age_ms(const struct loader *l, const struct inode_view *v)
@@ -237,6 +250,50 @@ static bool may_query(const struct loader *l, const struct mount_freshness *m)
 {
 	return !m->unreachable ||
 	       loop_now_ms(l->o.loop) - m->tried_ms >= RETRY_MS;
+}
+
+/* The storage says nothing about a file that is not persisted. */
+bool freshness_is_unchecked(const struct loader *l, const struct inode_view *v)
+{
+	return restored_has(tree(l), v->parent) && !v->is_mount_point &&
+	       (S_ISDIR(v->mode) || v->persistence == PERSISTED) &&
+	       lookup_age_ms(l, v) == UINT64_MAX;
+}
+
+static bool must_check(struct loader *l, const struct inode_view *v)
+{
+	return freshness_is_unchecked(l, v) && !l->stopped &&
+	       !persist_ops_hide_dir(tree(l), v->parent) &&
+	       !persist_ops_hide_name(tree(l), v->parent, v->name) &&
+	       age_in(l, l->fresh.tried, v) >= RETRY_MS &&
+	       may_query(l, freshness_of(l, v->mount));
+}
+
+bool freshness_find_unchecked(struct loader *l, const struct inode_view *v,
+			      struct inode_view *out)
+{
+	struct inode_view at = *v;
+	bool found = false;
+
+	if (!restored_has_above(tree(l), v->id))
+		return false;
+	while (at.mount && !at.is_mount_point) {
+		if (must_check(l, &at)) {
+			*out = at;
+			found = true;
+		}
+		if (namespace_get(tree(l), at.parent, &at))
+			break;
+	}
+	return found;
+}
+
+bool freshness_listing_is_unchecked(struct loader *l,
+				    const struct inode_view *dir)
+{
+	return restored_has(tree(l), dir->id) &&
+	       !persist_ops_hide_dir(tree(l), dir->id) &&
+	       may_query(l, freshness_of(l, dir->mount));
 }
 
 void freshness_note_guess(struct loader *l, uint64_t dir)
@@ -282,6 +339,8 @@ bool freshness_is_stale(struct loader *l, const struct inode_view *v)
 
 	if (!v->mount || v->is_mount_point)
 		return false;
+	if (must_check(l, v))
+		return true;
 	m = freshness_of(l, v->mount);
 	if (freshness_is_expired(l, v) || is_old_guess(l, v->parent))
 		return may_query(l, m);
@@ -299,6 +358,8 @@ bool freshness_listing_is_stale(struct loader *l, const struct inode_view *dir)
 
 	if (!dir->mount)
 		return false;
+	if (freshness_listing_is_unchecked(l, dir))
+		return true;
 	m = freshness_of(l, dir->mount);
 	if (is_old_guess(l, dir->id))
 		return may_query(l, m);
@@ -310,7 +371,8 @@ bool freshness_listing_is_overdue(struct loader *l, uint64_t dir)
 {
 	struct inode_view v;
 
-	return !namespace_get(tree(l), dir, &v) && v.complete_ms &&
+	return !namespace_get(tree(l), dir, &v) &&
+	       (v.complete_ms || restored_has(tree(l), dir)) &&
 	       freshness_interval(l, v.mount) &&
 	       freshness_listing_is_stale(l, &v);
 }
@@ -320,7 +382,7 @@ bool freshness_is_maintained(struct loader *l, uint64_t dir)
 	struct inode_view v;
 	uint64_t interval_ms;
 
-	if (namespace_get(tree(l), dir, &v))
+	if (namespace_get(tree(l), dir, &v) || restored_has(tree(l), dir))
 		return false;
 	interval_ms = freshness_interval(l, v.mount);
 	return interval_ms == SYNC_NEVER || (interval_ms && v.complete_ms);
@@ -336,7 +398,19 @@ uint64_t freshness_timeout_ms(const struct loader *l)
 static void notify_waiter(struct revalidation_request *a)
 {
 	struct revalidation *w = a->waiter;
+	struct loader *l = a->l;
+	struct inode_view v;
 
+	/* The waiter must not ask again at once if the check has failed. */
+	if (w && a->is_restored) {
+		const uint64_t now_ms = loop_now_ms(l->o.loop);
+
+		freshness_of(l, a->mount)->tried_ms = now_ms;
+		if (a->id && !namespace_get(tree(l), a->id, &v) &&
+		    freshness_is_unchecked(l, &v))
+			put_bounded(l->fresh.tried, hash_of(&v),
+				    (void *)(uintptr_t)(now_ms + 1));
+	}
 	a->waiter = NULL;
 	if (w)
 		w->done(w);
@@ -353,6 +427,12 @@ static void mark_unreachable(struct loader *l, uint32_t mount, const char *why)
 			"served regardless of its age\"",
 			mount, why);
 	m->unreachable = true;
+}
+
+void freshness_note_outage(struct loader *l, uint32_t mount, const char *why)
+{
+	mark_unreachable(l, mount, why);
+	freshness_of(l, mount)->tried_ms = loop_now_ms(l->o.loop);
 }
 
 static void on_revalidated(struct loader_wait *wait, int code,
@@ -379,6 +459,11 @@ static void on_timeout(struct timer *t)
 		container_of(t, struct revalidation_request, timeout);
 	const unsigned pages = a->dir ? listing_pages(a->l, a->dir) : 0;
 
+	if (pages != a->pages && a->is_restored) {
+		a->pages = pages;
+		loop_timer_start(a->l->o.loop, t, RESTORED_MS, on_timeout);
+		return;
+	}
 	if (pages != a->pages) {
 		a->pages = pages;
 		loop_timer_start(a->l->o.loop, t, freshness_timeout_ms(a->l),
@@ -460,6 +545,16 @@ static void on_patience_over(struct timer *t)
 	request_resume(a);
 }
 
+/* A backup may be days old, so even a probe waits for the storage. */
+static void request_extend(struct revalidation_request *a)
+{
+	const bool is_probe = freshness_of(a->l, a->mount)->unreachable;
+
+	loop_timer_stop(&a->timeout);
+	loop_timer_start(a->l->o.loop, &a->timeout,
+			 is_probe ? TIMEOUT_MS : RESTORED_MS, on_timeout);
+}
+
 /* In a job, it first waits for a group that is to refresh `dir`.  A request of
  * its own would make that group's keys useless for the directory. */
 static void request_begin(struct revalidation_request *a,
@@ -468,6 +563,9 @@ static void request_begin(struct revalidation_request *a,
 	struct loader *l = a->l;
 	struct inode_view d;
 
+	a->is_restored = restored_has(tree(l), dir);
+	if (a->is_restored)
+		request_extend(a);
 	a->wait.done = on_group_ended;
 	if (l->o.mounts->env.is_job && freshness_interval(l, a->mount) &&
 	    !freshness_is_expired(l, v) && !is_old_guess(l, dir) &&

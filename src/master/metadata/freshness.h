@@ -13,6 +13,11 @@
  * for only the negative TTL.  That ends once programs use tens of guesses in a
  * mount.
  *
+ * After a restore, the backup's entries (core/namespace/tree/restored.h) are
+ * stale whatever the interval.  A name is *unchecked* until a lookup of this
+ * leader or a listing has covered it.  It is served only if the storage fails,
+ * or is silent for ten seconds, and no client may cache it then.
+ *
  * Runs on the master's loop.
  */
 #pragma once
@@ -28,6 +33,7 @@ struct freshness {
 	/* The times of recent single-name lookups, by hash.  When the first map
 	 * is full, it replaces the second. */
 	struct map asked[2];
+	struct map tried[2]; /* the same for failed checks of unchecked names */
 	struct map guesses[2]; /* by id, and bounded likewise */
 	/* A bit for each of these hashes that was ever expired, or NULL.  It
 	 * counts unless the hash is in `renewed`, which is emptied when it is
@@ -61,6 +67,19 @@ void freshness_note_guess(struct loader *l, uint64_t dir);
  * After many calls, a few other directories need another lookup too. */
 void freshness_expire(struct loader *l, const struct inode_view *v);
 bool freshness_is_expired(const struct loader *l, const struct inode_view *v);
+
+bool freshness_is_unchecked(const struct loader *l, const struct inode_view *v);
+/* Whether a name on the path of `v`, or `v` itself, is unchecked and must be
+ * revalidated now.  `out` gets the one nearest to the root. */
+bool freshness_find_unchecked(struct loader *l, const struct inode_view *v,
+			      struct inode_view *out);
+/* Whether the directory is restored, and must be listed now. */
+bool freshness_listing_is_unchecked(struct loader *l,
+				    const struct inode_view *dir);
+
+/* Call when such a listing has failed outside freshness_revalidate_listing().
+ */
+void freshness_note_outage(struct loader *l, uint32_t mount, const char *why);
 
 /* Returns the time since a lookup, or a complete listing of its directory, last
  * covered the name.  UINT64_MAX: that is not known. */

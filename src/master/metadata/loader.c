@@ -712,7 +712,8 @@ static void note_interest(struct loader *l, uint64_t dir, const void *name,
 
 	if (namespace_get(tree(l), dir, &v) || !v.mount ||
 	    !loader_needs_listing(l, &v) ||
-	    !namespace_child(tree(l), dir, name, len, &child))
+	    (!namespace_child(tree(l), dir, name, len, &child) &&
+	     !freshness_is_unchecked(l, &child)))
 		return;
 	if (memory_limit_is_forgetting(&l->memory) &&
 	    !(v.flags & ATTR_WRITABLE))

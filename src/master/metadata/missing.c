@@ -11,6 +11,7 @@
 
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/persist/refusals.h"
+#include "core/namespace/tree/restored.h"
 #include "master/metadata/listing.h"
 
 static struct namespace *tree(const struct loader *l)
@@ -69,10 +70,12 @@ static bool is_trusted(const struct loader *l, const struct inode_view *dir)
 			     loop_now_ms(l->o.loop)));
 }
 
-/* Only writers need a complete directory to be listed again. */
+/* Only writers need a complete directory to be listed again, unless a backup
+ * has made it complete. */
 bool loader_needs_listing(const struct loader *l, const struct inode_view *dir)
 {
-	return !dir->complete_ms || (!is_trusted(l, dir) && is_written(l, dir));
+	return !dir->complete_ms || restored_has(tree(l), dir->id) ||
+	       (!is_trusted(l, dir) && is_written(l, dir));
 }
 
 /* Whether the name is taken to be one that somebody is about to make. */

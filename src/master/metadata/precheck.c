@@ -36,6 +36,9 @@ enum precheck_item {
 	NAME_INSIDE = 4,
 	EMPTINESS = 8,
 	NEW_NAME = 16, /* whether the storage supports it */
+	/* The entries of a restored directory at the first or second path. */
+	FIRST_ENTRIES = 32,
+	SECOND_ENTRIES = 64,
 };
 
 static void precheck_advance(struct precheck *g);
@@ -153,6 +156,36 @@ static bool waits_for_forgetting(struct precheck *g, const struct inode_view *v)
 	return true;
 }
 
+static void on_revalidated(struct revalidation *w)
+{
+	precheck_advance(container_of(w, struct precheck, revalidation));
+}
+
+/* Returns true if it waits for the check of a name from a backup. */
+static bool check_restored_path(struct precheck *g, const struct inode_view *v)
+{
+	struct inode_view unchecked;
+
+	if (!freshness_find_unchecked(g->loader, v, &unchecked))
+		return false;
+	freshness_revalidate(g->loader, &unchecked, &g->revalidation,
+			     on_revalidated);
+	return true;
+}
+
+/* The same for the entries of `v`, whose ID may be 0. */
+static bool check_restored_entries(struct precheck *g, enum precheck_item item,
+				   const struct inode_view *v)
+{
+	if (!v->id || (g->checked & item) || !is_writable(v) ||
+	    !freshness_listing_is_unchecked(g->loader, v))
+		return false;
+	g->checked |= item;
+	freshness_revalidate_listing(g->loader, v, &g->revalidation,
+				     on_revalidated);
+	return true;
+}
+
 /* Returns true if it has to wait.  Otherwise `v->id` is the id of the
  * entry at the path, or 0 if there is none. */
 static bool load_path(struct precheck *g, enum precheck_item item,
@@ -165,7 +198,8 @@ static bool load_path(struct precheck *g, enum precheck_item item,
 	const bool optional = undecided && creates_name(g, item, at, name) &&
 			      may_go_unchecked(g, v);
 
-	if (rv != -ESTALE && waits_for_forgetting(g, v))
+	if (rv != -ESTALE &&
+	    (waits_for_forgetting(g, v) || check_restored_path(g, v)))
 		return true;
 	if (!undecided || is_absent(g, v, name, optional)) {
 		v->id = rv ? 0 : v->id;
@@ -201,7 +235,8 @@ static bool load_for_remove(struct precheck *g, const struct remove_record *r)
 {
 	struct inode_view v;
 
-	if (load_path(g, FIRST_PATH, &r->at, &v))
+	if (load_path(g, FIRST_PATH, &r->at, &v) ||
+	    (!r->cache_only && check_restored_entries(g, FIRST_ENTRIES, &v)))
 		return true;
 	if (r->what == REMOVE_ALL && !r->cache_only && v.id &&
 	    (v.flags & ATTR_UNCHECKED))
@@ -226,6 +261,10 @@ static bool load_for_rename(struct precheck *g, const struct rename_record *r)
 	if (r->into && to.id && S_ISDIR(to.mode) &&
 	    load_path(g, NAME_INSIDE, &(struct path_at){ to.id, from.name },
 		      &to))
+		return true;
+	if (check_restored_entries(g, FIRST_ENTRIES, &from) ||
+	    (S_ISDIR(from.mode) &&
+	     check_restored_entries(g, SECOND_ENTRIES, &to)))
 		return true;
 	return !r->keep && !r->exchange && S_ISDIR(from.mode) &&
 	       load_entries(g, &to, false);

@@ -24,6 +24,7 @@ struct precheck {
 	struct loader *loader;
 	const struct journal_record *record;
 	struct loader_wait wait;
+	struct revalidation revalidation; /* of names from a backup */
 	struct storage_req check;
 	struct timer retry; /* while entries on a path are being forgotten */
 	unsigned checked;   /* bit set of the checks that are complete */

@@ -20,13 +20,22 @@ static size_t component(const char *path, size_t len, size_t *at)
 	return end ? (size_t)(end - path) - *at : len - *at;
 }
 
+/* Whether namespace_find() has returned the last entry that it found. */
+static bool has_entry(int rv)
+{
+	return !rv || rv == -ENOENT || rv == -ENOTDIR;
+}
+
 int resolve_known(struct loader *l, const void *path, size_t len,
 		  struct inode_view *at)
 {
+	struct inode_view unchecked;
 	size_t rest, n;
 	int rv = namespace_find(journal_namespace(l->o.journal), path, len, at,
 				&rest);
 
+	if (has_entry(rv) && freshness_find_unchecked(l, at, &unchecked))
+		return -EAGAIN;
 	if (!rv)
 		speculation_note_hit(l, at->parent);
 	if (rv != -ENOENT)
@@ -89,6 +98,22 @@ static void on_retry(struct timer *t)
 	resolve_step(container_of(t, struct resolve, retry));
 }
 
+static void on_checked(struct revalidation *w)
+{
+	resolve_step(container_of(w, struct resolve, revalidation));
+}
+
+/* Returns true if it waits for the check of a name from a backup. */
+static bool resolve_check(struct resolve *r)
+{
+	struct inode_view v;
+
+	if (!freshness_find_unchecked(r->loader, &r->at, &v))
+		return false;
+	freshness_revalidate(r->loader, &v, &r->revalidation, on_checked);
+	return true;
+}
+
 static void resolve_step(struct resolve *r)
 {
 	struct namespace *ns = journal_namespace(r->loader->o.journal);
@@ -102,6 +127,8 @@ static void resolve_step(struct resolve *r)
 				 on_retry);
 		return;
 	}
+	if (has_entry(rv) && resolve_check(r))
+		return;
 	if (rv == 0 && r->refresh && r->at.mount && !r->at.is_mount_point) {
 		r->refresh = false;
 		resolve_refresh(r, r->at.parent, r->at.name.ptr,

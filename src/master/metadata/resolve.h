@@ -22,6 +22,7 @@ struct resolve {
 	/* private */
 	struct loader *loader;
 	struct loader_wait wait;
+	struct revalidation revalidation;
 	struct task task;
 	struct timer retry; /* while entries are being forgotten or settled */
 	uint64_t began_ms, ops_ended; /* at the start */

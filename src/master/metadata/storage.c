@@ -89,12 +89,14 @@ void storage_expect_root(struct storage *s, schema_str record, bool is_fixed)
 	s->root_is_fixed = is_fixed;
 }
 
+/* A job's directories come and go between runs.  In a standing cluster, one
+ * that has gone must not look empty after a restart. */
 char *storage_root_record(const struct storage *s)
 {
 	char record[UFS_ROOT_RECORD_BYTES] = "";
 
 	if (s->can_check_paths && s->driver->ops == &ufs_local)
-		ufs_local_root_record(s->driver, record);
+		ufs_local_root_record(s->driver, !s->env.is_job, record);
 	return mem_str(record);
 }
 

@@ -21,6 +21,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/tree/restored.h"
 #include "master/metadata/mount_origin.h"
 
 enum {
@@ -169,13 +170,25 @@ static void walk_dir_discard(struct walk_dir *top)
 	}
 }
 
+/* In an outage, the listing of a backup serves a walk that is no refresh. */
+static bool backup_answers(const struct walk_dir *d, int code)
+{
+	struct inode_view v;
+
+	return loader_is_away(code) && !d->w->refresh &&
+	       restored_has(tree(d->w), d->id) &&
+	       !namespace_get(tree(d->w), d->id, &v) && v.complete_ms;
+}
+
 static void on_listed(struct loader_wait *wait, int code, const struct err *err)
 {
 	struct walk_dir *d = container_of(wait, struct walk_dir, wait);
 	struct tree_walk *w = d->w;
 
 	d->state = DIR_LISTED;
-	if (code) {
+	if (code && backup_answers(d, code)) {
+		freshness_note_outage(w->loader, d->mount, err->msg);
+	} else if (code) {
 		d->err = mem_copy(err, sizeof(*err));
 		d->err->code = code;
 		list_remove(&d->scan_link);
@@ -200,7 +213,8 @@ static bool must_list(const struct tree_walk *w, const struct inode_view *v)
 {
 	if (w->known_of)
 		return v->mount == w->known_of && v->complete_ms;
-	return v->mount && (!v->complete_ms || refreshes(w, v->mount));
+	return v->mount && (!v->complete_ms || refreshes(w, v->mount) ||
+			    freshness_listing_is_unchecked(w->loader, v));
 }
 
 static bool may_enter(struct tree_walk *w, const struct inode_view *v)
@@ -273,7 +287,7 @@ static bool take_delivery(struct walk_dir *d)
 
 	if ((w->refresh && !map_remove(&w->refreshed, d->id)) ||
 	    w->loader->stopped || namespace_get(tree(w), d->id, &v) ||
-	    !v.complete_ms ||
+	    !v.complete_ms || restored_has(tree(w), d->id) ||
 	    last_use_has(&w->loader->use, d->id, USE_FORGETTING))
 		return false;
 	d->state = DIR_LISTED;

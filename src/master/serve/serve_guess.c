@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/tree/restored.h"
 #include "master/metadata/own_options.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
@@ -49,6 +50,7 @@ void serve_list_guess(struct term *t, struct rpc_call *call,
 	struct guess_op *op;
 
 	if (!S_ISDIR(dir->mode) || !dir->mount ||
+	    restored_has(journal_namespace(t->o.journal), dir->id) ||
 	    !own_options_of(journal_namespace(t->o.journal), dir->mount)
 		     .preload) {
 		rpc_fail_err(call, -ENODATA, NULL);

@@ -14,6 +14,7 @@
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/rename_log.h"
+#include "core/namespace/tree/restored.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
 #include "runtime/report/metrics.h"
@@ -159,7 +160,7 @@ static bool may_lease(struct term *t, uint64_t session, uint64_t dir)
 uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
 		  enum lease_cover cover)
 {
-	return may_lease(t, session, dir)
+	return may_lease(t, session, dir) && !restored_has(tree(t), dir)
 		       ? sessions_lease(&t->sessions, session, dir, cover)
 		       : 0;
 }
@@ -167,7 +168,8 @@ uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
 uint64_t lease_on_entry(struct term *t, uint64_t session,
 			const struct inode_view *v)
 {
-	return may_lease(t, session, v->parent)
+	return may_lease(t, session, v->parent) &&
+			       !freshness_is_unchecked(&t->loader, v)
 		       ? sessions_lease_entry(&t->sessions, session, v)
 		       : 0;
 }
@@ -202,7 +204,8 @@ static size_t names_behind(struct term *t, const struct lookup_request *req,
 	char version[VERSION_MAX];
 	size_t n = 0;
 
-	if (req->next && freshness_listing_is_overdue(&t->loader, v->parent))
+	if (req->next && (restored_has(tree(t), v->parent) ||
+			  freshness_listing_is_overdue(&t->loader, v->parent)))
 		return 0;
 	for (size_t i = 0; i < most_next(req->next); i++) {
 		if (namespace_next(tree(t), v->parent, at.id, &at))
@@ -414,6 +417,8 @@ struct stat_op {
 static size_t uri_of(const struct term *t, const struct inode_view *v,
 		     const struct mount_view *mount, char uri[2 * PATH_BYTES])
 {
+	const bool has_slash =
+		mount->uri.len && mount->uri.ptr[mount->uri.len - 1] == '/';
 	char below[PATH_BYTES];
 	int n;
 
@@ -421,7 +426,7 @@ static size_t uri_of(const struct term *t, const struct inode_view *v,
 	    namespace_ufs_path(tree(t), v->id, below, sizeof(below)) < 0)
 		return 0;
 	n = snprintf(uri, 2 * PATH_BYTES, "%.*s%s%s", (int)mount->uri.len,
-		     mount->uri.ptr, below[0] ? "/" : "", below);
+		     mount->uri.ptr, below[0] && !has_slash ? "/" : "", below);
 	return n < 2 * PATH_BYTES ? (size_t)n : 0;
 }
 

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/tree/restored.h"
 #include "core/namespace/tree/splits.h"
 #include "master/leases/shared_dirs.h"
 #include "master/metadata/listing.h"
@@ -292,7 +293,8 @@ void serve_share_page(void *role, struct rpc_call *call, const void *request)
 		return;
 	sh = shares_find_or_add(&t->sessions, dir.mount);
 	ready = is_ready(&dir);
-	if (!sh || !(ready || may_load(t, req, sh)) ||
+	if (!sh || restored_has(tree(t), dir.id) ||
+	    !(ready || may_load(t, req, sh)) ||
 	    freshness_listing_is_stale(&t->loader, &dir) ||
 	    used_dirs_use(&t->syncer.used, dir.id)) {
 		reply_result(call, SHARE_NOT_NOW);

@@ -79,7 +79,8 @@ static bool root_parse_record(struct local_root *r, const char *text)
 	return true;
 }
 
-void local_root_record(struct local_root *r, char out[UFS_ROOT_RECORD_BYTES])
+void local_root_record(struct local_root *r, bool always,
+		       char out[UFS_ROOT_RECORD_BYTES])
 {
 	const struct root_view *v = &r->record;
 	char nested[UFS_ROOT_RECORD_BYTES - OWN_RECORD_BYTES];
@@ -87,8 +88,9 @@ void local_root_record(struct local_root *r, char out[UFS_ROOT_RECORD_BYTES])
 	out[0] = '\0';
 	local_nested_record(&r->nested, nested, sizeof(nested));
 	mutex_lock(&r->mutex);
-	if (r->is_known && (r->is_recorded || v->depth != UNMOUNTABLE ||
-			    r->first_image || *nested))
+	if (r->is_known &&
+	    (always || r->is_recorded || v->depth != UNMOUNTABLE ||
+	     r->first_image || *nested))
 		snprintf(out, UFS_ROOT_RECORD_BYTES,
 			 "%" PRIx64 ":%" PRIx64 ":%" PRIx64 ":%" PRIx64
 			 ":%" PRIx64 ":%" PRIx64 "%s",

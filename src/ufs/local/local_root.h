@@ -7,7 +7,7 @@
  *
  * The root is compared with what this process saw last, and with the *record*,
  * a text that the leader keeps in the journal.  The record protects processes
- * that start while the file system is away.
+ * that start while the file system or the directory is away.
  *
  * Any thread; all but the first two calls and local_root_record() block.
  */
@@ -34,7 +34,8 @@ int local_root_check_below(struct local_root *r, const char *path, size_t len,
 			   int parent, int fd, struct err *err) MUST_CHECK;
 
 /* As ufs_local_root_record(). */
-void local_root_record(struct local_root *r, char out[UFS_ROOT_RECORD_BYTES]);
+void local_root_record(struct local_root *r, bool always,
+		       char out[UFS_ROOT_RECORD_BYTES]);
 
 /* The next two are for the file that `sb` describes.  The caller has it or its
  * directory open. */

@@ -1,6 +1,7 @@
-"""Real Spark and distcp against the gateways.  They share one JVM, which runs
-on the host of one of two workers."""
+"""Real Spark and distcp against the gateways.  Each Spark has one JVM, which
+runs on the host of one of two workers."""
 
+import contextlib
 import glob
 import os
 import pathlib
@@ -52,23 +53,23 @@ def two(program):
         yield s
 
 
-@pytest.fixture(scope="module")
-def spark(two):
+@contextlib.contextmanager
+def session(two, client, more_jars):
     """Java resolves host names from a file, without DNS."""
     names = pathlib.Path(two.cluster.dir, "hosts")
     names.write_text("127.0.0.1 localhost\n" + "".join(
         "%s %s\n" % (h.address, h.name) for h in two.hosts.all))
-    with clients.Client("pyspark", host=two.hosts[0], env={
+    with clients.Client(client, host=two.hosts[0], env={
             "HADOOP_USER_NAME": "hdfs", "LC_ALL": "C.UTF-8",
             "PYSPARK_PYTHON": "/usr/bin/python3",
-            "SPARK_HOME": clients.home("pyspark/pyspark")}) as c:
+            "SPARK_HOME": clients.home(client + "/pyspark")}) as c:
         c.run(START, seconds=240, settings={
             "spark.ui.enabled": "false",
             # In local mode, Spark would wait for the other host forever.
             "spark.locality.wait": 0,
             "spark.sql.shuffle.partitions": 2,
             "spark.local.dir": c.dir.name,
-            "spark.driver.extraClassPath": clients.home("hadoop_tools/*"),
+            "spark.driver.extraClassPath": more_jars,
             "spark.driver.extraJavaOptions":
                 "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData "
                 "-Djdk.net.hosts.file=%s -Djava.io.tmpdir=%s" % (
@@ -78,6 +79,12 @@ def spark(two):
             "spark.hadoop.mapreduce.client.completion.pollinterval": 50,
             "spark.hadoop.mapreduce.client.progressmonitor.pollinterval": 50})
         c.run("", top=two.fs.uri)
+        yield c
+
+
+@pytest.fixture(scope="module")
+def spark(two):
+    with session(two, "pyspark", clients.home("hadoop_tools/*")) as c:
         yield c
 
 
@@ -109,6 +116,19 @@ def test_parquet_is_written_appended_to_and_overwritten(two, spark):
     assert not glob.glob(two.cluster.storage + "/table/_temporary")
     assert spark.run("result = ids(url)", url="file://%s/table" %
                      two.cluster.storage) == list(range(10, 500))
+
+
+def test_the_current_spark_needs_no_other_jar(two):
+    """Its Hadoop client fails on a Content-Type in results and in errors."""
+    with session(two, "pyspark_current", "") as current:
+        assert current.run("""
+            rows(0, 100).write.partitionBy("part").parquet(url)
+            rows(100, 200).write.mode("append").partitionBy("part").parquet(url)
+            result = ids(url)
+        """, url=two.fs.uri + "/current") == list(range(200))
+        with pytest.raises(clients.ScriptFailed, match="PATH_NOT_FOUND"):
+            current.run("ids(top + '/missing')")
+    assert "_SUCCESS" in persisted(two, "current")
 
 
 def test_text_is_read_by_blocks_and_written(two, spark):

@@ -386,3 +386,22 @@ def test_a_hidden_mount_point_holds_no_save(job, export):
     finally:
         export.unmount()
         sh("umount", export.at / "d")
+
+
+@pytest.mark.parametrize("more", [(), ("--writable",)], ids=["ro", "rw"])
+def test_a_plain_directory_is_missed_after_a_restart(cluster, workdir, more):
+    source = Path(workdir, "plain")
+    source.mkdir()
+    (source / "a").write_text("1")
+    cluster.start()
+    cluster.fs("mount", *more, "/m", f"file://{source}")
+    cluster.fs("ls", "/m")
+    cluster.stop()
+    source.rename(source.with_name("away"))
+    cluster.start()
+    assert_is_down(cluster, "directory is missing", "/m")
+    acached.wait_for("the fault", lambda: "directory is missing" in
+                     cluster.admin("report", check=False).stdout)
+    assert os.listdir(cluster.at("m")) == ["a"]
+    source.with_name("away").rename(source)
+    cluster.fs("ls", "-f", "/m")

@@ -105,6 +105,9 @@ CASES = {
         {("m1", "acached_master_leads"): "1x30 0x30",
          ("m2", "acached_master_leads"): "0x31 1x29",
          ("m2", "acached_workers"): "0x31 1x29"}),
+    "AcachedNoMaster": (
+        {key: "1x30 stale" for key in WELL if ROLES[key[0]] == "master"},
+        {("m2", "up"): "1x30 stale"}),
     "AcachedMasterDown": ({("m2", "up"): "1x30 0x30"}, {("m2", "up"): BRIEFLY}),
     "AcachedWorkerDown": ({("w", "up"): "1x30 0x30"}, {("w", "up"): BRIEFLY}),
     "AcachedMountpointDown": (
@@ -196,6 +199,9 @@ def test_each_alert_fires_alone_and_not_early(workdir):
     assert set(CASES) == set(alerts())
     tests = [rule_test("well", {}, []),
              rule_test("no master", ALL_MASTERS_DOWN, NO_LEADER),
+             rule_test("no pod", {key: "1x30 stale" for key in WELL
+                                  if ROLES[key[0]] not in ("csi", "standby")},
+                       ["AcachedNoMaster"]),
              rule_test("no driver", DRIVER_GONE, ["AcachedCsiDriverDown"]),
              rule_test("silent driver", {("d", "up"): "1x30 0x30"},
                        ["AcachedCsiDriverDown"]),

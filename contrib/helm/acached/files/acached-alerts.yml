@@ -53,6 +53,24 @@ groups:
             ones are missing.
           runbook: runbooks/masters.md#a-majority-of-the-masters-is-lost
 
+      # A pod without an address is no target, so its `up` ends without becoming
+      # 0.  The other roles show that the cluster is still meant to run.  If
+      # they have no pods either, the masters' recent past does.
+      - alert: AcachedNoMaster
+        expr: |
+          (count by (cluster) (up{job="acached",role=~"worker|fuse|api"})
+            or count by (cluster) (count_over_time(up{job="acached",role="master"}[2h])))
+            unless count by (cluster) (up{job="acached",role="master"})
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            Prometheus finds no master of cluster {{ $labels.cluster }}.
+          description: >-
+            On Kubernetes, `kubectl describe pod` shows why the masters' pods
+            are pending. Elsewhere, check the targets of Prometheus.
+          runbook: runbooks/masters.md#a-majority-of-the-masters-is-lost
+
       - alert: AcachedMasterDown
         expr: up{job="acached",role="master"} == 0
         for: 5m

@@ -20,6 +20,7 @@
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/restored.h"
 #include "core/namespace/tree/uncompared.h"
 
 /* More than an entry can take beside its bytes: the inode's share of a segment,
@@ -523,6 +524,7 @@ static void dir_listed(struct namespace *ns, uint32_t slot, uint64_t time_ms)
 	if (o)
 		o->flags &= ~(uint32_t)(OWN_ASSUMED | OWN_MERGED);
 	dir_of(ns, slot)->complete_ms = time_ms;
+	restored_end(ns, slot);
 	uncompared_drop_all(ns, slot);
 	bound_dir_listed(ns, slot);
 }
