@@ -13,6 +13,8 @@ import acached
 import data
 
 SIZE = 150000
+# For exact counts: a full cache drops files that were fetched ahead.
+NO_PRELOAD = ("--option", "acached.preload=false")
 
 
 def key_of(target):
@@ -75,7 +77,7 @@ def test_pinned_files_are_read_from_s3_once(
     sets = ("--set", "worker.capacity=%d" % (150 * SIZE),
             "--set", "worker.evictor=" + policy)
     cluster.start(*sets)
-    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, *NO_PRELOAD)
     cluster.fs("pin", "/s3/kept")
 
     epochs = [read.epoch(1)]
@@ -128,7 +130,7 @@ def test_a_scan_costs_a_neighbour_with_a_quota_nothing(
     read = Read(cluster, bucket, workdir, {"ours": 24, "theirs": 300})
     cluster.start("--set", "worker.capacity=%d" % (70 * SIZE),
                   "--set", "worker.evictor=" + policy)
-    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, *NO_PRELOAD)
     for part in ("ours", "theirs"):
         cluster.fs("setQuota", "/s3/" + part, str(33 * SIZE))
     epochs = []
