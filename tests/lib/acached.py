@@ -292,6 +292,12 @@ class Node:
             except ProcessLookupError:  # It has died with its supervisor.
                 pass
 
+    def stop(self):
+        """SIGTERM; it must end with 0.  See Cluster.stop() for the time."""
+        self.started.process.terminate()
+        assert self.started.process.wait(50) == 0
+        self.cluster.started.remove(self.started)
+
     def kill(self):
         """kill -9 of all of it, at once."""
         self.signal(signal.SIGKILL)

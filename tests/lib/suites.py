@@ -46,6 +46,7 @@ BASIC_MODULES = (
 # modules, except for their failover tests, which cannot run side by side.
 CI_MODULES = (
     "alluxio/test_tour.py",
+    "cache/test_partial_pins.py",
     "jobs/test_run*.py",
     "metadata/test_auto_sync.py",
     "metadata/test_missing_names.py",

@@ -32,10 +32,13 @@ static void print_partial(const struct policy_command *s,
 	text_size(keeps, sizeof(keeps), r->keeps);
 	text_size(needs, sizeof(needs), r->needs);
 	fprintf(s->cli->out,
-		"%s does not fit into the cache, so the pin keeps up to %s of "
-		"its %s.\n",
+		"%s does not fit into the available cache space, so the pin "
+		"keeps up to %s of its %s.\n",
 		TEXT_PATH(s->path), keeps, needs);
-	if (r->sharing)
+	if (r->needs && !r->keeps)
+		cli_warn(s->cli, "other pins take the whole cache: remove one "
+				 "with `acached fs unpin`, or add cache space");
+	else if (r->sharing)
 		cli_warn(s->cli,
 			 "it shares that space with %u other %s not fit, and "
 			 "the files that are read first stay: divide the space "

@@ -55,9 +55,19 @@ static uint64_t take_quota(struct pin_space *p, const struct rules *r,
 	return bytes;
 }
 
-/* Counts a file at or below the path.  A more specific pin or exclusion keeps
- * it out of the new pin. */
-static void count_file(struct pin_space *p, const struct inode_view *v)
+/* Returns the inode whose pin or exclusion applies to the path, or 0.  Another
+ * call can change that between two slices. */
+static uint64_t pin_of_root(const struct pin_space *p)
+{
+	uint64_t by[RULE_KINDS];
+
+	return namespace_ruled_by(tree(p), p->root, by) ? 0 : by[RULE_PIN];
+}
+
+/* Counts a file at or below the path.  A more specific pin or exclusion than
+ * `root_pin` keeps it out of the new pin. */
+static void count_file(struct pin_space *p, const struct inode_view *v,
+		       uint64_t root_pin)
 {
 	uint64_t by[RULE_KINDS], bytes;
 	struct rules rules;
@@ -66,7 +76,7 @@ static void count_file(struct pin_space *p, const struct inode_view *v)
 	    namespace_ruled_by(tree(p), v->id, by))
 		return;
 	bytes = bytes_of(v, &rules);
-	if (by[RULE_PIN] == p->root_pin) {
+	if (by[RULE_PIN] == root_pin) {
 		p->below += bytes;
 		p->within_quotas += take_quota(p, &rules, bytes);
 	} else if (rules.pinned && competes(p, &rules)) {
@@ -78,6 +88,7 @@ static void count_file(struct pin_space *p, const struct inode_view *v)
  * for a listing. */
 static bool count_below(struct pin_space *p)
 {
+	const uint64_t root_pin = pin_of_root(p);
 	struct inode_view v;
 	unsigned i;
 	int rv;
@@ -93,7 +104,7 @@ static bool count_below(struct pin_space *p)
 		}
 		/* If a listing fails, the entries already known are counted. */
 		if (rv == 1)
-			count_file(p, &v);
+			count_file(p, &v, root_pin);
 	}
 	return true;
 }
@@ -204,7 +215,6 @@ static void count_slice(struct task *task)
 
 void pin_space_measure(struct pin_space *p, const struct inode_view *root)
 {
-	uint64_t by[RULE_KINDS];
 	ssize_t n;
 
 	p->path = mem_alloc(PATH_SIZE);
@@ -212,8 +222,6 @@ void pin_space_measure(struct pin_space *p, const struct inode_view *root)
 	if (n < 0)
 		p->path[0] = '\0';
 	p->root = root->id;
-	if (namespace_ruled_by(tree(p), root->id, by) == 0)
-		p->root_pin = by[RULE_PIN];
 	p->new = (struct tree_walk){
 		.loader = p->loader,
 		.recursive = true,
@@ -223,7 +231,7 @@ void pin_space_measure(struct pin_space *p, const struct inode_view *root)
 		p->counting = true;
 		tree_walk_start(&p->new, root->id);
 	} else {
-		count_file(p, root);
+		count_file(p, root, pin_of_root(p));
 	}
 	schedule_slice(p);
 }
@@ -245,7 +253,7 @@ uint64_t pin_capacity(const struct workers *w, uint32_t tiers)
 
 	for (i = 0; i < w->n; i++) {
 		k = w->at[i];
-		if (!k->live)
+		if (!k->live && !workers_is_restarting(w, k->id))
 			continue;
 		if (!tiers)
 			sum += k->capacity;

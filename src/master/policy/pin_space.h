@@ -45,7 +45,6 @@ struct pin_space {
 	unsigned slices; /* of the walk over the other pins */
 	char *path;
 	uint64_t root;
-	uint64_t root_pin; /* the inode whose pin policy applies to it, or 0 */
 	struct map quotas; /* directory -> uint64_t, the bytes counted */
 	struct tree_walk new;
 	bool counting; /* `below` is being summed */
@@ -62,5 +61,6 @@ void pin_space_measure(struct pin_space *p, const struct inode_view *root);
 /* For a measured pin that does not fit, the most bytes that it keeps. */
 uint64_t pin_space_keeps(const struct pin_space *p);
 
-/* The total capacity of these tiers on the live workers, in bytes. */
+/* The total capacity of these tiers, in bytes.  Restarting workers count too,
+ * or a rolling restart would make a pin partial for good. */
 uint64_t pin_capacity(const struct workers *w, uint32_t tiers);

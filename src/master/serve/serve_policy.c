@@ -129,7 +129,7 @@ static void submit_rule(struct rule_op *op)
 }
 
 /* A pin that does not fit becomes partial, which needs FORMAT_0_10.  Without
- * live workers the capacity is unknown, and the pin is whole. */
+ * workers the capacity is unknown, and the pin is whole. */
 static void on_space_measured(struct pin_space *space)
 {
 	struct rule_op *op = container_of(space, struct rule_op, space);
@@ -137,8 +137,8 @@ static void on_space_measured(struct pin_space *space)
 	char below[32], pinned[32], has[32];
 
 	space->capacity = pin_capacity(w, space->tiers);
-	op->is_partial =
-		w->n_live && space->below + space->pinned > space->capacity;
+	op->is_partial = (w->n_live || pin_capacity(w, 0)) &&
+			 space->below + space->pinned > space->capacity;
 	/* Tiers that no worker has can keep nothing. */
 	if (!op->is_partial ||
 	    (space->capacity && namespace_has_format(tree(op), FORMAT_0_10))) {

@@ -65,7 +65,8 @@ class Pins:
         return "lost cached files" in self.cluster.admin("report").stdout
 
 
-@pytest.mark.parametrize("workers, quota", [(1, 0), (2, 8 * MIB), (3, 0)])
+@pytest.mark.parametrize("workers, quota", [
+    (1, 0), (2, 8 * MIB), pytest.param(3, 0, marks=pytest.mark.full)])
 def test_the_part_is_stable_and_yields_without_a_fault(
         cluster, workdir, workers, quota):
     p = Pins(cluster, workdir, workers,
@@ -107,3 +108,17 @@ def test_a_pin_that_has_outgrown_the_cache_is_set_again(cluster, workdir):
     assert "up to 24.00MB of its 45.00MB" in cluster.fs("pin", "/m/a").stdout
     wait_for("the fault clears", lambda: not p.has_fault())
     assert 45 <= len(p.displace("a")) <= 48
+
+
+def test_a_restarting_worker_makes_no_pin_partial(cluster, workdir):
+    p = Pins(cluster, workdir, 2, {"a": 50, "b": 90})
+    p.workers[0].stop()
+    cluster.wait_workers(1)
+    assert "keeps" not in cluster.fs_json("pin", "/m/a")
+    assert cluster.fs_json("pin", "/m/b")["keeps"] == CAPACITY - 50 * SIZE
+
+
+def test_a_pin_says_why_it_keeps_nothing(cluster, workdir):
+    Pins(cluster, workdir, 1, {"a": CAPACITY // SIZE, "b": 1})
+    assert not cluster.fs("pin", "/m/a").stderr
+    assert "other pins take the whole cache" in cluster.fs("pin", "/m/b").stderr

@@ -337,6 +337,37 @@ static void a_pin_that_does_not_fit_keeps_a_part(void **state ATTR_UNUSED)
 	assert_int_equal(last.n_exceptions, 1);
 }
 
+static void on_pinned_beside(struct rpc_pending *p ATTR_UNUSED, int code,
+			     const void *reply)
+{
+	assert_int_equal(code, 0);
+	last = *(const struct set_rule_reply *)reply;
+}
+
+/* The nodes of a job may all set the same pin at once. */
+static void a_pin_is_measured_across_a_change(void **state ATTR_UNUSED)
+{
+	const struct set_rule_request req = { .origin = { 10, 1 },
+					      .path = bytes("/data/more"),
+					      .given = GIVEN_PIN,
+					      .rules.pinned = true };
+	struct rpc_pending pending = { .fd = -1 };
+
+	pin_most_of_the_cache();
+	pin_part("/data/more");
+	fake_ufs_put(f.bucket, "more/new/d", GIB);
+	stat_path("/data/more/new", true);
+	fake_ufs_hold(f.bucket, true);
+	rpc_call(f.client, RPC_MASTER_METHOD(set_rule), &pending, &req,
+		 on_pinned_beside);
+	sim_run(f.loop, 100);
+	assert_int_equal(pin("/data/more", false), 0);
+	assert_int_equal(last.needs, 0);
+	fake_ufs_hold(f.bucket, false);
+	sim_run(f.loop, SECOND_MS);
+	assert_int_equal(last.needs, 2 * GIB);
+}
+
 static void a_partial_pin_needs_the_new_format(void **state ATTR_UNUSED)
 {
 	pin_most_of_the_cache();
@@ -546,6 +577,7 @@ TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
 	  TEST_WITH(a_returning_worker_gets_all_its_policies),
 	  TEST_WITH(pinned_data_is_freed_only_by_force),
 	  TEST_WITH(a_pin_that_does_not_fit_keeps_a_part),
+	  TEST_WITH(a_pin_is_measured_across_a_change),
 	  TEST_OLD(a_partial_pin_needs_the_new_format),
 	  TEST_WITH(a_ttl_ends_within_a_minute),
 	  TEST_WITH(a_ttl_that_ended_without_masters_is_ended_by_the_next),
