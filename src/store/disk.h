@@ -229,7 +229,7 @@ struct dir {
 	struct list first_to_go, to_come;
 	uint64_t first_to_go_bytes;
 	struct list kept; /* evict nodes of STORE_EVICTS_LAST, oldest first */
-	uint64_t kept_bytes;
+	uint64_t kept_bytes, kept_files;
 	uint64_t evicted_ms;  /* when space was last made by eviction */
 	struct map origins;   /* by a hash of their place */
 	struct buffer copied; /* ids, the latest last: see copied.c */
@@ -553,8 +553,9 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 			       uint64_t over, const struct evict_need *n,
 			       struct space need, struct list *gone,
 			       struct buffer *ask);
-/* Returns what holds the largest part of a full directory. */
-enum store_refusal space_refusal_locked(const struct dir *d);
+/* Returns what holds the largest part of a full directory.  Partial pins count
+ * as pins, except against a file that has one (`is_partial`). */
+enum store_refusal space_refusal_locked(const struct dir *d, bool is_partial);
 void space_recall_grants(struct store *s, struct buffer *ask);
 /* Updates d->max_entries and d->entry_limit from the file system's free inodes,
  * which other programs use too.  Returns whether creating a file may fail for
@@ -626,6 +627,9 @@ void rules_close(struct store *s);
 /* Whether partial pins may keep `more` further bytes in `d`. */
 bool kept_has_room_locked(const struct dir *d, const struct quota_group *g,
 			  uint64_t more);
+/* The same for one more file of `bytes`, which also takes an inode. */
+bool kept_admits_locked(const struct dir *d, const struct quota_group *g,
+			uint64_t bytes);
 /* Whether a file is kept whole or not at all. */
 bool kept_is_whole_locked(const struct dir *d, const struct quota_group *g,
 			  uint64_t size);
@@ -633,6 +637,8 @@ bool kept_is_whole_locked(const struct dir *d, const struct quota_group *g,
 bool kept_is_due_locked(const struct entry *e);
 /* Counts `more` bytes, which wrap around to subtract, for a kept file. */
 void kept_charge_locked(const struct entry *e, uint64_t more);
+/* Stops keeping the newest file of `d`, which must have one. */
+void kept_release_locked(struct dir *d);
 
 /* use.c */
 #define USE_AGE_MAX ((uint64_t)UINT32_MAX) /* ms that are saved: 49 days */

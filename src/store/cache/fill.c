@@ -96,7 +96,7 @@ static bool would_keep_locked(const struct fill *f, const struct dir *d)
 		return false;
 	if (kept_is_whole_locked(d, f->group, req->file_size))
 		bytes += req->file_size - req->len;
-	return kept_has_room_locked(d, f->group, bytes);
+	return kept_admits_locked(d, f->group, bytes);
 }
 
 /* In that directory: as space_make_locked(), within the quota that counts the
@@ -225,7 +225,7 @@ static void note_refusal_locked(struct store *s, const struct fill *f, int code)
 	else if (f->group && rules_over_locked(s, f->group, f->room.bytes))
 		req->refusal = STORE_REFUSED_QUOTA;
 	else
-		req->refusal = space_refusal_locked(f->dir);
+		req->refusal = space_refusal_locked(f->dir, req->rules.partial);
 	if (code == -EAGAIN || req->purpose != STORE_FOR_READ ||
 	    req->spare_space_only || store_is_replica(req->file))
 		return;

@@ -142,7 +142,7 @@ bool free_space_spares_idle(const struct store_req *req)
 
 	if (s->pool < 0 || !pool_key_is_set(req->key) ||
 	    req->purpose == STORE_FOR_WRITE || req->rules.pinned ||
-	    req->rules.never)
+	    req->rules.partial || req->rules.never)
 		return false;
 	mutex_lock(&s->mutex);
 	counts = successor->predecessor_ms && !map_get(&s->files, req->file);

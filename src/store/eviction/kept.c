@@ -5,17 +5,21 @@
  * Each epoch reads all of a data set, so any part is as good as another, and
  * replacing a kept file would only cost a fetch.  So the files that are
  * cached first are kept, until all partial pins together have two thirds of a
- * cache directory, or this worker's share of their quota.  The other files are
- * cached like files without a pin.  The index records which files are kept.
+ * cache directory's bytes or inodes, or a pin has this worker's share of its
+ * quota.  The other files are cached like files without a pin.  The index
+ * records which files are kept.
  *
  * A kept file is in no evictor, so no read or load displaces it.  It goes after
  * all other files for a draft, a pin that fits, or a disk that is short of
- * space (space.c).  That is no fault, and later reads take the space back.
+ * space (space.c).  It also leaves a tier that such a pin needs (mover.c).
+ * That is no fault, and later reads take the space back.
  *
  * A file is kept whole or not at all, unless it exceeds 1/WHOLE_PART of the
  * limit.  A larger file stops growing at the limit, so that a data set of a few
  * huge files keeps its part too.
  */
+
+#include <assert.h>
 
 #include "store/disk.h"
 
@@ -42,6 +46,13 @@ bool kept_has_room_locked(const struct dir *d, const struct quota_group *g,
 	       (!g || fits(g->kept + more, rules_share_locked(d->store, g)));
 }
 
+bool kept_admits_locked(const struct dir *d, const struct quota_group *g,
+			uint64_t bytes)
+{
+	return d->kept_files < d->entry_limit / 3 * 2 &&
+	       kept_has_room_locked(d, g, bytes);
+}
+
 bool kept_is_whole_locked(const struct dir *d, const struct quota_group *g,
 			  uint64_t size)
 {
@@ -64,7 +75,7 @@ bool kept_is_due_locked(const struct entry *e)
 		       (!g || g->kept <= rules_share_locked(d->store, g));
 	if (bytes < e->size && kept_is_whole_locked(d, g, e->size))
 		bytes = e->size;
-	return e->n_present && !e->moving && kept_has_room_locked(d, g, bytes);
+	return e->n_present && !e->moving && kept_admits_locked(d, g, bytes);
 }
 
 void kept_charge_locked(const struct entry *e, uint64_t more)
@@ -73,4 +84,12 @@ void kept_charge_locked(const struct entry *e, uint64_t more)
 	e->dir->store->totals.kept += more;
 	if (e->member)
 		e->member->group->kept += more;
+}
+
+void kept_release_locked(struct dir *d)
+{
+	assert(d->kept_files && !list_empty(&d->kept));
+	rules_set_kept_locked(
+		entry_of(list_entry(d->kept.prev, struct evict_node, link)),
+		false);
 }

@@ -152,6 +152,7 @@ void rules_rank_locked(struct entry *e)
 		d->first_to_go_bytes += e->node.size;
 	} else if (e->kept) {
 		list_push_back(&d->kept, &e->node.link);
+		d->kept_files++;
 	} else {
 		list_init(&e->node.link);
 		tiers_pinned_locked(e);
@@ -173,8 +174,10 @@ static void rules_unrank_locked(struct entry *e)
 	list_remove(&e->node.link);
 	if (e->eviction == STORE_EVICTS_FIRST)
 		e->dir->first_to_go_bytes -= e->node.size;
-	if (e->kept)
+	if (e->kept) {
 		kept_charge_locked(e, -e->node.size);
+		e->dir->kept_files--;
+	}
 }
 
 void rules_set_kept_locked(struct entry *e, bool kept)

@@ -578,14 +578,15 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 	return make_locked(&search, goes, lacks.bytes, gone, ask);
 }
 
-enum store_refusal space_refusal_locked(const struct dir *d)
+enum store_refusal space_refusal_locked(const struct dir *d, bool is_partial)
 {
-	const uint64_t others = d->entry_bytes - d->pinned_bytes;
+	const uint64_t pins =
+		d->pinned_bytes + (is_partial ? 0 : d->kept_bytes);
 
-	if (others >= d->pinned_bytes + d->draft_bytes)
+	if (d->entry_bytes - pins >= pins + d->draft_bytes)
 		return STORE_REFUSED_IN_USE;
-	return d->pinned_bytes >= d->draft_bytes ? STORE_REFUSED_PINS
-						 : STORE_REFUSED_UNPERSISTED;
+	return pins >= d->draft_bytes ? STORE_REFUSED_PINS
+				      : STORE_REFUSED_UNPERSISTED;
 }
 
 void space_recall_grants(struct store *s, struct buffer *ask)

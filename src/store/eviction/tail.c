@@ -145,6 +145,9 @@ void tail_remove(struct entry *tail, struct list *gone)
 	cut_end_locked(e, on_disk);
 	if (!e->doomed && !on_disk)
 		dir_evict_locked(e, gone);
+	/* The rest may be small enough for a partial pin to keep. */
+	if (!e->doomed)
+		rules_set_kept_locked(e, kept_is_due_locked(e));
 	dir_put_locked(e, gone);
 	mutex_unlock(&s->mutex);
 }

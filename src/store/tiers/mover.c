@@ -191,6 +191,12 @@ static enum next make_room_locked(struct mover *v, struct entry *e,
 		next = demote_locked(v, gone, ask);
 	else if (v->waits++ < WAITS_MAX)
 		return WAITS;
+	/* A partial pin yields.  The next turn demotes the released file. */
+	if (next == NOTHING && e->pinned && need > room.capacity &&
+	    need - v->dir->kept_bytes <= room.capacity) {
+		kept_release_locked(v->dir);
+		return AGAIN;
+	}
 	if (next == NOTHING)
 		take_locked(v, e); /* wants come again */
 	return next == NOTHING ? AGAIN : next;

@@ -110,6 +110,8 @@ static enum mount_counter accounting_refetch_cause(const struct file *f)
 		return MOUNT_OVERFLOW_QUOTA;
 	store_totals(store, &t);
 	store_draft_totals(store, &drafts);
+	if (!f->rules.partial)
+		t.pinned += t.kept;
 	if (t.pinned + drafts.bytes <= (t.capacity - t.withheld) / 2)
 		return MOUNT_OVERFLOW_CAPACITY;
 	return t.pinned >= drafts.bytes ? MOUNT_OVERFLOW_PINS

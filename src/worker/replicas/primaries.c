@@ -28,6 +28,7 @@ static struct rules primary_rules(struct fetcher *fetcher, uint64_t file)
 		return (struct rules){ .never = true };
 	return (struct rules){
 		.pinned = st.rules.pinned,
+		.partial = st.rules.partial,
 		.tiers = st.rules.tiers,
 		.max = st.rules.max_replicas,
 		.never = st.rules.never,

@@ -75,6 +75,17 @@ def test_pins(cluster, bucket):
     cache.warns("pinned files", "fs unpin")
 
 
+def test_a_partial_pin_is_named_only_to_other_data(cluster, bucket):
+    cache = Cache(cluster, bucket, pinned=[1] * 40, data=[2] * 10)
+    cluster.fs("pin", "/s/pinned")
+    cache.read("pinned")
+    cache.explains("pinned/39", "not admitted")
+    assert "pinned files" not in cluster.fs("explain", "/s/pinned/39").stdout
+    cache.read("data")
+    cache.explains("data/9", "pinned files hold the space")
+    cache.warns("pinned files", "fs unpin")
+
+
 def test_a_quota(cluster, bucket):
     cache = Cache(cluster, bucket, data=[1] * 12)
     cluster.fs("setQuota", "/s/data", "4M")

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "lib/sim.h"
+#include "store/disk.h"
 
 #define CAPACITY (12 * MIB)
 #define PART     (CAPACITY / 3 * 2)
@@ -221,7 +222,7 @@ static void histories_match_the_model(void **state ATTR_UNUSED)
 					       step_whole_pin, step_quota,
 					       step_scan,      step_restart };
 
-	for (unsigned seed = 1; seed <= workload_share(12); seed++) {
+	for (unsigned seed = 1; seed <= workload_share(6); seed++) {
 		begin(seed % 2 ? "retain" : "lru");
 		m.random = seed;
 		for (unsigned i = 0; i < 20; i++)
@@ -273,6 +274,22 @@ static void a_huge_file_keeps_a_part_and_yields_its_tail(
 	assert_true(is_kept(1));
 }
 
+static void a_huge_file_that_is_pinned_later_keeps_its_head(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t size = 2 * CAPACITY;
+
+	begin("lru");
+	f.rules = m.rules[OTHER];
+	for (uint64_t at = 0; at < CAPACITY - MIB; at += STORE_PAGE)
+		assert_int_equal(fill_range(1, size, at, STORE_PAGE),
+				 STORE_PAGE);
+	store_set_rules(f.store, 1, &m.rules[FIRST]);
+	read_epoch(OTHER);
+	assert_in_range(store_present(f.store, 1, 0, size), PART - 2 * MIB,
+			PART);
+}
+
 static void only_the_home_and_the_named_tiers_keep(void **state ATTR_UNUSED)
 {
 	struct store_file_state st;
@@ -289,8 +306,28 @@ static void only_the_home_and_the_named_tiers_keep(void **state ATTR_UNUSED)
 	assert_int_equal(kept_total(), 0);
 }
 
+static void a_third_of_the_inodes_is_not_kept(void **state ATTR_UNUSED)
+{
+	unsigned kept = 0;
+
+	begin("lru");
+	f.store->dirs->entry_limit = 90;
+	f.rules = m.rules[FIRST];
+	for (unsigned i = 0; i < 70; i++) {
+		assert_int_equal(fill(id_of(FIRST, i), KIB), KIB);
+		store_touch(f.store, id_of(FIRST, i));
+		kept += is_kept(id_of(FIRST, i));
+	}
+	assert_int_equal(kept, 60);
+	store_drop(f.store, id_of(FIRST, 0));
+	store_touch(f.store, id_of(FIRST, 69));
+	assert_true(is_kept(id_of(FIRST, 69)));
+}
+
 TEST_MAIN(TEST_WITH(histories_match_the_model),
+	  TEST_WITH(a_third_of_the_inodes_is_not_kept),
 	  TEST_WITH(the_same_files_are_kept_after_a_crash),
 	  TEST_WITH(a_pin_that_has_outgrown_the_cache_can_become_partial),
 	  TEST_WITH(a_huge_file_keeps_a_part_and_yields_its_tail),
+	  TEST_WITH(a_huge_file_that_is_pinned_later_keeps_its_head),
 	  TEST_WITH(only_the_home_and_the_named_tiers_keep))

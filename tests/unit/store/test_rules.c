@@ -393,6 +393,22 @@ static void files_move_to_their_pinned_tier(void **state ATTR_UNUSED)
 	tiers_are_within();
 }
 
+static void a_partial_pin_yields_its_tier(void **state ATTR_UNUSED)
+{
+	const struct store_rules part = { .partial = true },
+				 memory = { .pinned = true,
+					    .tiers = 1 << TIER_MEMORY };
+
+	use_tiers();
+	fill_small(1000, 1150, &part);
+	fill_small(0, 30, &memory);
+	sim_run(f.loop, 10000);
+	assert_int_equal(in_tier(TIER_MEMORY, 0, 30), 30);
+	assert_int_equal(count_cached(1000, 1150), 150);
+	assert_true(in_tier(TIER_MEMORY, 1000, 1150) > 0);
+	tiers_are_within();
+}
+
 /* This holds even if other files are read more often. */
 static void files_pinned_to_a_tier_are_not_demoted(void **state ATTR_UNUSED)
 {
@@ -462,6 +478,7 @@ TEST_MAIN(RULES_TEST(pinned_files_are_not_evicted),
 	  RULES_TEST(a_group_finds_its_files_among_many_in_other_directories),
 	  RULES_TEST(pinned_files_count_against_the_quota),
 	  RULES_TEST(files_move_to_their_pinned_tier),
+	  RULES_TEST(a_partial_pin_yields_its_tier),
 	  RULES_TEST(files_pinned_to_a_tier_are_not_demoted),
 	  RULES_TEST(a_move_to_a_pinned_tier_resumes_after_a_crash),
 	  RULES_TEST(a_large_file_moves_to_its_tier_once_complete))
