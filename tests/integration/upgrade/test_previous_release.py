@@ -11,6 +11,7 @@ import pytest
 import acached
 import released
 import released_staged
+from fuse_counters import settle
 from handover import Installed, Jobs, binaries, hand_over
 from open_files import committed, open_files, start_for_open_files
 from quorum import Masters
@@ -126,6 +127,84 @@ def test_a_later_object_is_protected_once_finalized(
     cluster.admin("upgrade finalize")
     save_before_another_writer("b")
     assert persisted() == {"a": b"ours", "b": b"theirs", "b.conflict": b"ours"}
+
+
+def make_data_set(cluster):
+    """Returns the size of a cache that holds half of /data/set."""
+    for part in "set/a", "set/b":
+        os.makedirs(os.path.join(cluster.storage, part))
+        for i in range(24):
+            pathlib.Path(cluster.storage, part, str(i)).write_bytes(
+                os.urandom(1 << 20))
+    settle(cluster.storage)
+    return "worker.capacity=24M"
+
+
+def test_pins_change_only_once_finalized(cluster, installed, old):
+    def leave_an_exclusion():
+        for command, path in (("pin", "hole"), ("unpin", "hole/file"),
+                              ("unpin", "hole")):
+            cluster.fs(command, "/data/" + path)
+
+    def has_hole():
+        cluster.fs("pin", "/data/hole")
+        return "file" not in cluster.fs("ls", "-p", "/data/hole").stdout
+
+    capacity = make_data_set(cluster)
+    os.mkdir(os.path.join(cluster.storage, "hole"))
+    pathlib.Path(cluster.storage, "hole/file").touch()
+    cluster.start("--set", capacity)
+    cluster.fs("mount", "/data", "file://" + cluster.storage)
+    hand_over(cluster, installed, cluster.program)
+    assert "upgrade finalize" in cluster.fs("pin", "/data/set",
+                                            check=False).stderr
+    leave_an_exclusion()
+    assert "/data/hole/file stays excluded" in cluster.fs(
+        "pin", "/data/hole").stderr
+    hand_over(cluster, installed, old)
+    assert has_hole() and not cluster.fs("ls", "-p", "/data/set").stdout
+    cluster.admin("fsck")
+    hand_over(cluster, installed, cluster.program)
+    cluster.admin("upgrade finalize")
+    leave_an_exclusion()
+    assert not has_hole()
+    assert cluster.fs_json("pin", "/data/set")["keeps"] == 16 << 20
+
+
+def test_an_old_worker_keeps_no_part_until_it_is_upgraded(cluster, installed,
+                                                          old):
+    def kept_bytes():
+        return worker.metrics()["acached_cache_pinned_bytes"]
+
+    def restart_with(program):
+        worker.stop()
+        installed.install(program)
+        worker.restart()
+        cluster.wait_workers(1)
+
+    capacity = make_data_set(cluster)
+    installed.install(cluster.program)
+    cluster.master_node()
+    installed.install(old)
+    worker = cluster.worker_node("worker", "--set", capacity)
+    cluster.wait_workers(1)
+    cluster.fs("mount", "/data", "file://" + cluster.storage)
+    assert cluster.fs_json("pin", "/data/set")["rules"]["pin"]["partial"]
+    cluster.fs("load", "/data/set", check=False)
+    acached.wait_for("the cache is full", lambda: worker.metrics()[
+        "acached_cache_used_bytes"] > 17 << 20)
+    assert kept_bytes() == 0
+    restart_with(cluster.program)
+    acached.wait_for("a part is kept",
+                     lambda: 14 << 20 < kept_bytes() <= 16 << 20)
+
+    # The old worker leaves the marks of the kept files in its index.
+    restart_with(old)
+    cluster.fs("unpin", "/data/set")
+    restart_with(cluster.program)
+    acached.wait_for("the gauges are set",
+                     lambda: worker.metrics()["acached_cache_used_bytes"])
+    acached.wait_for("nothing is kept", lambda: kept_bytes() == 0)
 
 
 def test_the_help_names_the_release_to_roll_back_to(cluster):
