@@ -7,6 +7,7 @@
 static const char *const features_0_10[] = {
 	"protecting other programs' objects from delayed changes",
 	"pins of data sets that do not fit",
+	"refreshing new mounts by default",
 	NULL,
 };
 

@@ -215,7 +215,7 @@ static bool add_lease(struct client_session *s, uint64_t dir,
 		mark_ancestors(t, dir, s->holder);
 		publish_size(t);
 	}
-	used_dirs_note_lease(&t->o.syncer->used, dir, false);
+	syncer_note_lease(t->o.syncer, dir, false);
 	return added;
 }
 
@@ -225,9 +225,9 @@ static void grant(struct client_session *s, uint64_t dir,
 	s->granted = s->t->o.log->position;
 	if (add_lease(s, dir, cover) && s->scoped)
 		scoped_changes_leased(s->scoped, sessions_tree(s->t));
-	used_dirs_note_lease(&s->t->o.syncer->used, dir, true);
-	if (used_dirs_has_parked(&s->t->o.syncer->used, s->kept_ms))
-		used_dirs_wake(&s->t->o.syncer->used);
+	syncer_note_lease(s->t->o.syncer, dir, true);
+	if (syncer_has_parked(s->t->o.syncer, s->kept_ms))
+		syncer_wake(s->t->o.syncer);
 	cancel_ending(s, dir, ENDING_ALL);
 	if (cover >= COVER_NAMES)
 		cancel_ending(s, dir, ENDING_NAMES);
@@ -425,7 +425,7 @@ static void take_unused(struct client_session *s,
 		const uint64_t dir = req->unused.at[i];
 		const bool is_open = map_get(&in_use, dir);
 
-		used_dirs_note_offer(&s->t->o.syncer->used, dir, is_open);
+		syncer_note_offer(s->t->o.syncer, dir, is_open);
 		if (is_open)
 			s->kept_ms = loop_now_ms(s->t->o.loop);
 		else

@@ -34,7 +34,7 @@ enum {
 
 struct mount_freshness {
 	uint64_t interval_ms;
-	bool replaceable;
+	bool replaceable, is_auto;
 	bool unreachable;  /* the storage has failed or timed out */
 	uint64_t tried_ms; /* time of the last request, to space out probes */
 	uint64_t guesses_used, guess_used_ms;
@@ -95,12 +95,6 @@ void freshness_forget(struct freshness *f, uint32_t mount)
 	free(map_remove(&f->mounts, mount));
 }
 
-bool freshness_uri_is_local(schema_str uri)
-{
-	return uri.len > strlen("file:") &&
-	       memcmp(uri.ptr, "file:", strlen("file:")) == 0;
-}
-
 /* With an interval of 0, the lookup of each open has just checked the file. */
 bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount)
 {
@@ -109,7 +103,8 @@ bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount)
 
 	if (interval_ms != SYNC_NEVER)
 		return interval_ms > 0;
-	return !namespace_mount(ns, mount, &v) && freshness_uri_is_local(v.uri);
+	return !namespace_mount(ns, mount, &v) && v.uri.len > strlen("file:") &&
+	       memcmp(v.uri.ptr, "file:", strlen("file:")) == 0;
 }
 
 static struct mount_freshness *freshness_of(struct loader *l, uint32_t mount)
@@ -120,6 +115,7 @@ static struct mount_freshness *freshness_of(struct loader *l, uint32_t mount)
 		m = mem_alloc(sizeof(*m));
 		m->interval_ms =
 			own_options_of(tree(l), mount).sync_interval_ms;
+		m->is_auto = own_options_of(tree(l), mount).sync_is_auto;
 		m->replaceable = freshness_mount_is_replaceable(tree(l), mount);
 		map_put(&l->fresh.mounts, mount, m);
 	}
@@ -250,6 +246,11 @@ static bool may_query(const struct loader *l, const struct mount_freshness *m)
 {
 	return !m->unreachable ||
 	       loop_now_ms(l->o.loop) - m->tried_ms >= RETRY_MS;
+}
+
+bool freshness_may_query(struct loader *l, uint32_t mount)
+{
+	return may_query(l, freshness_of(l, mount));
 }
 
 /* The storage says nothing about a file that is not persisted. */
@@ -390,7 +391,7 @@ bool freshness_is_maintained(struct loader *l, uint64_t dir)
 
 /* ---- revalidation ---- */
 
-uint64_t freshness_timeout_ms(const struct loader *l)
+static uint64_t timeout_of(const struct loader *l)
 {
 	return l->o.mounts->env.is_job ? JOB_MS : TIMEOUT_MS;
 }
@@ -466,8 +467,7 @@ static void on_timeout(struct timer *t)
 	}
 	if (pages != a->pages) {
 		a->pages = pages;
-		loop_timer_start(a->l->o.loop, t, freshness_timeout_ms(a->l),
-				 on_timeout);
+		loop_timer_start(a->l->o.loop, t, timeout_of(a->l), on_timeout);
 		return;
 	}
 	mark_unreachable(a->l, a->mount, "request timed out");
@@ -475,13 +475,16 @@ static void on_timeout(struct timer *t)
 }
 
 /* A client does not wait for a storage that was just unreachable.  After a
- * pause in a job, that knowledge is too old to serve stale names at once. */
+ * pause in a job or with `auto`, that knowledge is too old to serve stale names
+ * at once. */
 static uint64_t probe_timeout(const struct loader *l,
 			      const struct mount_freshness *m)
 {
 	const bool has_paused = loop_now_ms(l->o.loop) - m->tried_ms >= JOB_MS;
 
-	return l->o.mounts->env.is_job && has_paused ? TIMEOUT_MS : 0;
+	return (l->o.mounts->env.is_job || m->is_auto) && has_paused
+		       ? TIMEOUT_MS
+		       : 0;
 }
 
 static struct revalidation_request *request_new(
@@ -590,8 +593,7 @@ void freshness_revalidate(struct loader *l, const struct inode_view *v,
 		freshness_revalidate_listing(l, &dir, w, done);
 		return;
 	}
-	a = request_new(l, v->mount,
-			is_expired ? EXPIRED_MS : freshness_timeout_ms(l), w,
+	a = request_new(l, v->mount, is_expired ? EXPIRED_MS : timeout_of(l), w,
 			done);
 	a->id = v->id;
 	request_begin(a, v, v->parent);
@@ -603,7 +605,7 @@ void freshness_revalidate_listing(struct loader *l,
 				  void (*done)(struct revalidation *w))
 {
 	struct revalidation_request *a =
-		request_new(l, dir->mount, freshness_timeout_ms(l), w, done);
+		request_new(l, dir->mount, timeout_of(l), w, done);
 
 	a->dir = dir->id;
 	request_begin(a, dir, dir->id);

@@ -48,11 +48,10 @@ void freshness_close(struct freshness *f);
 void freshness_forget(struct freshness *f, uint32_t mount);
 
 /* Returns the mount's sync interval, or SYNC_NEVER for mount 0 (no storage) and
- * for `auto` (used_dirs.h). */
+ * for `auto` (sync.h). */
 uint64_t freshness_interval(struct loader *l, uint32_t mount);
-/* How long a client waits for a storage that sends nothing. */
-uint64_t freshness_timeout_ms(const struct loader *l);
-bool freshness_uri_is_local(schema_str uri);
+/* False if the storage is unreachable, and no probe is due. */
+bool freshness_may_query(struct loader *l, uint32_t mount);
 /* Whether the mount's files get ATTR_REPLACEABLE.  The first form is faster;
  * the second is for followers. */
 bool freshness_is_replaceable(const struct loader *l, uint32_t mount);

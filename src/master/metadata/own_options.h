@@ -21,7 +21,7 @@ struct own_options {
 	 * used. 0 queries the storage on every use.  The default is
 	 * SYNC_NEVER, which `auto` has too. */
 	uint64_t sync_interval_ms;
-	/* It is `auto` (used_dirs.h), and the storage can change. */
+	/* It is `auto` (sync.h), and the storage can change. */
 	bool sync_is_auto;
 	/* acached.background-requests: the most requests that the whole cluster
 	 * has in flight to the storage for one kind of background work: loads,

@@ -1,418 +1,197 @@
-/* Schedules and runs the rounds that compare mounts with their storages. */
+/* The tables of the synced mounts, and of their directories in use (sync.h). */
+#include "master/metadata/sync_private.h"
 
-#include "master/metadata/sync.h"
-
-#include <errno.h>
-#include <inttypes.h>
+#include <assert.h>
 #include <stdlib.h>
 
-#include "base/backoff.h"
 #include "base/mem.h"
-#include "core/namespace/changes/forget_ids.h"
 #include "master/metadata/own_options.h"
-#include "master/metadata/sweep_account.h"
-#include "master/metadata/tree_walk.h"
 #include "runtime/report/metrics.h"
 
-#define LOG_MODULE "master"
-#include "runtime/report/log.h"
+/* ---- directories ---- */
 
-enum {
-	/* Concurrent listings per mount.  Sync repeats forever, so it has few
-	 * unless the round is at risk of being late. */
-	AHEAD = 4,
-	AHEAD_HURRIED = 48,
-	PAUSE_MS = 20, /* between batches of listings: 50 per second */
-	/* Names visited per loop iteration, for each concurrent listing. */
-	SLICE_EACH = 64,
-	SLICE_MAX = 4096,
-	NEXT_MS = 1,       /* delay before the next slice */
-	MAX_FAILURES = 16, /* failed listings that abort a round */
-	RETRY_MS = 10000,  /* first backoff after a round with failures */
-	/* A directory is busy if so many of its children are in use, and one in
-	 * SWEEP_SHARE. */
-	SWEEP_MIN = 16,
-	SWEEP_SHARE = 8,
-};
-
-struct mount_sync {
-	struct syncer *s;
-	struct list link;
-	uint32_t mount;
-	uint64_t interval_ms;
-	struct timer timer; /* for the next slice, or the next round */
-	struct tree_walk walk;
-	uint64_t top; /* the directory at which the round has begun */
-	uint64_t began_ms, took_ms; /* of the last round */
-	uint64_t clean_round_ms; /* start of the last round without failures */
-	bool had_clean_round;    /* there has been such a round */
-	bool walking;            /* a round is in progress */
-	unsigned failures;       /* failed listings in this round */
-	unsigned failed_rounds;  /* consecutive rounds with failures */
-	bool stopping;           /* to be freed once no listing is in flight */
-
-	/* In a job, the uses of stale directories: */
-	struct sweep_account account;
-	uint64_t stale_ms; /* the last one */
-	bool paid;         /* for the last sweep, which then skips nothing */
-};
-
-static struct namespace *tree(const struct syncer *s)
+size_t sync_used_children(const struct syncer *s, uint64_t parent)
 {
-	return journal_namespace(s->loader->o.journal);
+	return (uintptr_t)map_get(&s->children, parent);
 }
 
-static uint64_t now_ms(const struct syncer *s)
+static void set_used_children(struct syncer *s, uint64_t parent, uintptr_t n)
 {
-	return loop_now_ms(s->loader->o.loop);
+	map_remove(&s->children, parent);
+	if (n) /* NOLINTNEXTLINE(performance-no-int-to-ptr) */
+		map_put(&s->children, parent, (void *)n);
 }
 
-static void on_sync_timer(struct timer *t);
-
-static void schedule_slice(struct mount_sync *m, uint64_t delay_ms)
+static struct sync_dir *sync_dir_new(struct sync_mount *m,
+				     const struct inode_view *v)
 {
-	if (list_empty(&m->timer.link))
-		loop_timer_start(m->s->loader->o.loop, &m->timer, delay_ms,
-				 on_sync_timer);
+	struct sync_dir *d = mem_alloc(sizeof(*d));
+
+	d->m = m;
+	d->id = v->id;
+	d->parent = v->parent;
+	d->checked_ms = d->used_ms = d->recalled_ms = LONG_AGO;
+	list_init(&d->link);
+	list_init(&d->timer.link);
+	map_put(&m->s->dirs, d->id, d);
+	set_used_children(m->s, d->parent,
+			  sync_used_children(m->s, d->parent) + 1);
+	return d;
 }
 
-static void on_listed(struct tree_walk *w)
+void sync_dir_set_state(struct sync_dir *d, enum sync_dir_state state)
 {
-	struct mount_sync *m = container_of(w, struct mount_sync, walk);
-
-	schedule_slice(m, m->stopping ? 0 : PAUSE_MS);
+	d->m->s->parked -= d->state == DIR_PARKED;
+	d->m->s->parked += state == DIR_PARKED;
+	d->state = state;
+	list_remove(&d->link);
 }
 
-/* ---- a round ---- */
-
-static bool is_busy(const struct syncer *s, uint64_t dir)
+void sync_dir_free(struct sync_dir *d)
 {
-	const size_t n = used_dirs_children(&s->used, dir);
+	struct syncer *s = d->m->s;
 
-	return n >= SWEEP_MIN &&
-	       n * SWEEP_SHARE >= namespace_count_children(tree(s), dir);
+	assert(d->state != DIR_CHECKING || d->m->is_stopped);
+	sync_dir_set_state(d, DIR_RESTING);
+	loop_timer_stop(&d->timer);
+	map_remove(&s->dirs, d->id);
+	set_used_children(s, d->parent, sync_used_children(s, d->parent) - 1);
+	s->late -= d->is_late;
+	free(d);
 }
 
-/* Replaces *v with its parent.  Returns false at the root of its mount. */
-static bool go_up(const struct syncer *s, struct inode_view *v)
+bool sync_dir_is_held(const struct sync_dir *d)
 {
-	return !v->is_mount_point && v->parent != v->id &&
-	       !namespace_get(tree(s), v->parent, v);
+	const struct lease_holders *h = &d->m->s->holders;
+
+	return h->exist(h->owner, d->id);
 }
 
-static bool may_enter(struct tree_walk *w, const struct inode_view *dir)
+struct sync_dir *sync_dir_find_or_add(struct syncer *s, uint64_t id)
 {
-	const struct mount_sync *m = container_of(w, struct mount_sync, walk);
-	const struct syncer *s = m->s;
-	struct inode_view v = *dir;
-
-	if (!s->used.is_job || m->paid || map_get(&s->used.dirs, v.id) ||
-	    used_dirs_children(&s->used, v.id))
-		return true;
-	while (go_up(s, &v))
-		if (is_busy(s, v.id))
-			return true;
-	return false;
-}
-
-static void begin_round(struct mount_sync *m, uint64_t top)
-{
-	m->top = top;
-	m->walk = (struct tree_walk){ .loader = m->s->loader,
-				      .refresh = true,
-				      .recursive = true,
-				      .known_of = m->mount,
-				      .may_enter = may_enter,
-				      .go_on = on_listed };
-	tree_walk_start(&m->walk, top);
-	m->walking = true;
-	m->failures = 0;
-	m->began_ms = now_ms(m->s);
-	schedule_slice(m, 0);
-}
-
-static void count_found(void *syncer, const struct loader_found *found)
-{
-	struct syncer *s = syncer;
-
-	loader_found_add(&s->numbers.found, found);
-	metric_add(METRIC_sync_requests, found->pages);
-	metric_add(METRIC_sync_new, found->new);
-	metric_add(METRIC_sync_changed, found->changed);
-	metric_add(METRIC_sync_gone, found->gone);
-}
-
-static void count_round(struct mount_sync *m)
-{
-	const struct loader_found *found = &m->walk.found;
-
-	m->s->numbers.rounds += !m->failures;
-	metric_add(METRIC_sync_rounds, !m->failures);
-	count_found(m->s, found);
-	log_debug("mount synced",
-		  "mount=%" PRIu32 " ms=%" PRIu64 " requests=%" PRIu64
-		  " new=%" PRIu64 " changed=%" PRIu64 " gone=%" PRIu64,
-		  m->mount, m->took_ms, found->pages, found->new,
-		  found->changed, found->gone);
-}
-
-/* The time from the start of one round to the start of the next. */
-static uint64_t period_ms(const struct mount_sync *m)
-{
-	const uint64_t most = m->interval_ms - m->interval_ms / 10;
-	const uint64_t took = m->took_ms + m->took_ms / 4;
-	const uint64_t in_time =
-		m->interval_ms > took ? m->interval_ms - took : 0;
-	const uint64_t period = in_time < most ? in_time : most;
-	const uint64_t soon =
-		m->took_ms + backoff_ms(m->failed_rounds, RETRY_MS, period);
-
-	return m->failed_rounds && soon < period ? soon : period;
-}
-
-static void end_round(struct mount_sync *m)
-{
-	uint64_t period;
-
-	m->took_ms = now_ms(m->s) - m->began_ms;
-	count_round(m);
-	tree_walk_close(&m->walk);
-	m->walking = false;
-	if (!m->failures) {
-		m->failed_rounds = 0;
-		m->had_clean_round = true;
-		m->clean_round_ms = m->began_ms;
-	} else if (m->failed_rounds < 16) {
-		m->failed_rounds++;
-	}
-	if (m->s->used.is_job)
-		return;
-	period = period_ms(m);
-	schedule_slice(m, period > m->took_ms ? period - m->took_ms : PAUSE_MS);
-}
-
-static bool is_aborted(const struct mount_sync *m)
-{
-	return m->stopping || m->failures >= MAX_FAILURES;
-}
-
-static unsigned concurrent_listings(const struct mount_sync *m)
-{
-	return now_ms(m->s) - m->began_ms > m->interval_ms / 4 ? AHEAD_HURRIED
-							       : AHEAD;
-}
-
-/* Runs one slice of the round.  Returns true if the round is over. */
-static bool run_slice(struct mount_sync *m)
-{
+	struct sync_dir *d = map_get(&s->dirs, id);
+	struct sync_mount *m;
 	struct inode_view v;
-	unsigned i;
-	int rv;
 
-	m->walk.ahead = concurrent_listings(m);
-	for (i = 0; i < SLICE_EACH * m->walk.ahead && i < SLICE_MAX; i++) {
-		rv = tree_walk_next(&m->walk, &v);
-		if (rv == 0 || rv == -EAGAIN)
-			return rv == 0;
-		if (rv == 1 || !loader_is_away(rv))
-			continue;
-		if (!m->failures++)
-			log_warn("cannot sync directory", "error=\"%s\"",
-				 tree_walk_error(&m->walk));
-		if (is_aborted(m))
-			return !tree_walk_busy(&m->walk);
-	}
-	schedule_slice(m, NEXT_MS);
-	return false;
+	if (d || !s->mounts.used || namespace_get(tree(s), id, &v))
+		return d;
+	m = map_get(&s->mounts, v.mount);
+	if (!m || m->root)
+		return NULL;
+	d = sync_dir_new(m, &v);
+	if (m->interval_ms)
+		sync_deadlines_add(d, &v);
+	else
+		sync_polls_add(d, &v);
+	return d;
 }
 
-static void on_sync_timer(struct timer *t)
+void syncer_note_lease(struct syncer *s, uint64_t dir, bool is_use)
 {
-	struct mount_sync *m = container_of(t, struct mount_sync, timer);
-	struct mount_view v;
+	struct sync_dir *d;
 
-	if (m->walking && is_aborted(m) && tree_walk_busy(&m->walk))
-		return; /* on_listed() will resume it */
-	if (m->stopping) {
-		if (m->walking)
-			tree_walk_close(&m->walk);
-		sweep_account_clear(&m->account);
-		list_remove(&m->link);
-		free(m);
-	} else if (!m->walking) {
-		/* If it is unmounted, syncer_update() will clean up. */
-		if (!m->s->used.is_job &&
-		    !namespace_mount(tree(m->s), m->mount, &v))
-			begin_round(m, v.root);
-	} else if (is_aborted(m) || run_slice(m)) {
-		end_round(m);
-	}
+	s->leased_ms = (int64_t)loop_now_ms(s->loader->o.loop);
+	d = sync_dir_find_or_add(s, dir);
+	if (d && is_use && !d->m->interval_ms)
+		sync_polls_note_use(d);
 }
 
 /* ---- mounts ---- */
 
-static void end_mount(struct mount_sync *m)
+/* Returns 0 for a mount with a budget, and -1 for one without sync. */
+static int64_t interval_of(const struct syncer *s, uint32_t mount)
 {
-	m->stopping = true;
-	loop_timer_stop(&m->timer);
-	schedule_slice(m, 0);
+	const struct own_options o = own_options_of(tree(s), mount);
+
+	if (o.sync_is_auto)
+		return 0;
+	return o.sync_interval_ms && o.sync_interval_ms <= INT64_MAX / 4
+		       ? (int64_t)o.sync_interval_ms
+		       : -1;
 }
 
-static struct mount_sync *find_mount(const struct syncer *s, uint32_t mount)
+static void sync_mount_start(struct syncer *s, const struct mount_view *v)
 {
-	const struct list *link;
-	struct mount_sync *m;
+	struct sync_mount *m = mem_alloc(sizeof(*m));
+	struct inode_view root;
 
-	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
-		m = list_entry(link, struct mount_sync, link);
-		if (m->mount == mount && !m->stopping)
-			return m;
-	}
-	return NULL;
-}
-
-/* Starts, restarts or stops the mount's sync to match its current interval. */
-static void update_mount(struct syncer *s, uint32_t mount)
-{
-	const uint64_t interval_ms =
-		own_options_of(tree(s), mount).sync_interval_ms;
-	struct mount_sync *m = find_mount(s, mount);
-
-	if (m && m->interval_ms == interval_ms)
-		return;
-	if (m)
-		end_mount(m);
-	if (!interval_ms || interval_ms == SYNC_NEVER)
-		return;
-	m = mem_alloc(sizeof(*m));
 	m->s = s;
-	m->mount = mount;
-	m->interval_ms = interval_ms;
-	list_init(&m->timer.link);
-	list_push_back(&s->mounts, &m->link);
-	schedule_slice(m, 0);
-}
-
-void syncer_update(struct syncer *s)
-{
-	struct mount_view v = { 0 };
-	struct mount_sync *m;
-	struct list *link;
-
-	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
-		m = list_entry(link, struct mount_sync, link);
-		if (!m->stopping && namespace_mount(tree(s), m->mount, &v))
-			end_mount(m);
-	}
-	v.id = 0;
-	while (namespace_next_mount(tree(s), v.id, &v) == 0)
-		update_mount(s, v.id);
-	used_dirs_update(&s->used);
-}
-
-/* ---- the cluster of a job ---- */
-
-static bool sweep(struct syncer *s, const struct inode_view *top)
-{
-	struct mount_sync *m = find_mount(s, top->mount);
-
-	if (!m || m->walking || used_dirs_are_failing(&s->used, top->mount))
-		return false;
-	m->paid = false;
-	begin_round(m, top->id);
-	return true;
-}
-
-static bool is_swept(void *syncer, uint64_t dir)
-{
-	const struct mount_sync *m;
-	struct inode_view v;
-
-	if (namespace_get(tree(syncer), dir, &v))
-		return false;
-	m = find_mount(syncer, v.mount);
-	if (!m || !m->walking)
-		return false;
-	while (v.id != m->top)
-		if (!go_up(syncer, &v))
-			return false;
-	return true;
-}
-
-static void sweep_busy_parent(struct syncer *s, const struct inode_view *dir)
-{
-	struct inode_view v = *dir;
-
-	if (go_up(s, &v) && is_busy(s, v.id))
-		sweep(s, &v);
-}
-
-static bool lists_recursively(const struct syncer *s, uint32_t mount)
-{
-	const struct storage_bulk *b =
-		mounts_bulk(s->loader->o.mounts, tree(s), mount);
-
-	return b && b->recursive && now_ms(s) >= b->recursive_from_ms;
-}
-
-/* A job that waits for each directory has too few in use to make a tree busy.
- */
-static void sweep_if_paid(struct mount_sync *m, uint64_t dir)
-{
-	struct syncer *s = m->s;
-	struct inode_view top;
-
-	if (now_ms(s) - m->stale_ms > m->interval_ms)
-		sweep_account_clear(&m->account);
-	m->stale_ms = now_ms(s);
-	if (sweep_account_add(&m->account, tree(s), dir,
-			      lists_recursively(s, m->mount)) &&
-	    !namespace_get(tree(s), m->account.top, &top) && sweep(s, &top)) {
-		m->paid = true;
-		sweep_account_clear(&m->account);
+	m->id = v->id;
+	m->interval_ms = interval_of(s, v->id);
+	m->created_ms = s->has_started ? now_ms(m) : LONG_AGO;
+	m->used_ms = LONG_AGO;
+	m->reach = 1;
+	sync_budget_init(&m->budget, now_ms(m), sync_pricing_of(tree(s), v));
+	for (unsigned i = 0; i < CLASSES; i++)
+		list_init(&m->due[i]);
+	list_init(&m->queued);
+	list_init(&m->parked);
+	list_init(&m->poll.link);
+	list_init(&m->pump.link);
+	list_init(&m->sweep.slice.link);
+	map_put(&s->mounts, m->id, m);
+	if (m->interval_ms && !s->is_job &&
+	    !namespace_get(tree(s), v->root, &root)) {
+		m->root = sync_dir_new(m, &root);
+		sync_deadlines_add(m->root, &root);
 	}
 }
 
-void syncer_note_stale(struct syncer *s, const struct inode_view *dir)
+static void sync_mount_free_if_done(struct sync_mount *m)
 {
-	struct mount_sync *m = find_mount(s, dir->mount);
-
-	if (!m || !s->used.is_job)
+	if (!m->is_stopped || m->checks || m->sweep.is_running)
 		return;
-	/* Clients that wait for the same listing count once. */
-	if (!is_swept(s, dir->id) && !map_get(&s->loader->listings, dir->id))
-		sweep_if_paid(m, dir->id);
-	sweep_busy_parent(s, dir);
+	sweep_account_clear(&m->sweep.account);
+	free(m);
 }
 
-static void on_stale(void *syncer, const struct inode_view *dir)
+void sync_mount_note_end(struct sync_mount *m, const struct loader_found *found)
 {
-	syncer_note_stale(syncer, dir);
+	m->s->running--;
+	loader_found_add(&m->s->numbers.found, found);
+	metric_add(METRIC_sync_requests, found->pages);
+	metric_add(METRIC_sync_new, found->new);
+	metric_add(METRIC_sync_changed, found->changed);
+	metric_add(METRIC_sync_gone, found->gone);
+	sync_mount_free_if_done(m);
 }
 
-/* Sweeps the highest tree around `dir` that has several children in use, unless
- * that was done lately.  Its directories are then due together. */
-static void sweep_around(struct syncer *s, const struct inode_view *dir)
+/* Stops the mounts whose interval has changed, or all.  Their directories come
+ * back with the next leases, since a change of a mount invalidates all replies.
+ */
+static void syncer_stop_mounts(struct syncer *s, bool all)
 {
-	struct loader *l = s->loader;
-	struct inode_view v = *dir, top = { 0 };
+	struct sync_mount **stopped = NULL;
+	const struct map_slot *slot;
+	struct list dirs, *link;
+	size_t n = 0;
 
-	do {
-		if (used_dirs_children(&s->used, v.id) > 1)
-			top = v;
-		else if (v.id != dir->id && !used_dirs_children(&s->used, v.id))
-			break;
-	} while (go_up(s, &v));
-	if (top.id && l->o.wall_ms(l->o.owner) - top.complete_ms >=
-			      freshness_interval(l, top.mount) / 2)
-		sweep(s, &top);
-}
+	for (size_t at = 0; (slot = map_next(&s->mounts, &at));) {
+		struct sync_mount *m = slot->value;
 
-static void on_due(void *syncer, const struct inode_view *dir, bool is_new)
-{
-	if (!is_new)
-		sweep_around(syncer, dir);
-	sweep_busy_parent(syncer, dir);
+		m->is_stopped = all || interval_of(s, m->id) != m->interval_ms;
+		if (!m->is_stopped)
+			continue;
+		stopped = mem_resize(stopped, n + 1, sizeof(*stopped));
+		stopped[n++] = m;
+	}
+	list_init(&dirs);
+	for (size_t at = 0; n && (slot = map_next(&s->dirs, &at));) {
+		struct sync_dir *d = slot->value;
+
+		if (!d->m->is_stopped)
+			continue;
+		list_remove(&d->link);
+		list_push_back(&dirs, &d->link);
+	}
+	while ((link = list_pop_front(&dirs)))
+		sync_dir_free(list_entry(link, struct sync_dir, link));
+	while (n--) {
+		loop_timer_stop(&stopped[n]->poll);
+		loop_timer_stop(&stopped[n]->pump);
+		sync_mount_free_if_done(map_remove(&s->mounts, stopped[n]->id));
+	}
+	free(stopped);
 }
 
 /* ---- lifecycle ---- */
@@ -420,70 +199,69 @@ static void on_due(void *syncer, const struct inode_view *dir, bool is_new)
 void syncer_init(struct syncer *s, struct loader *loader,
 		 const struct lease_holders *holders, bool is_job)
 {
-	*s = (struct syncer){ .loader = loader };
-	list_init(&s->mounts);
-	s->used = (struct used_dirs){ .loader = loader,
-				      .holders = *holders,
-				      .is_job = is_job,
-				      .due = on_due,
-				      .stale = on_stale,
-				      .is_swept = is_swept,
-				      .checked = count_found,
-				      .owner = s };
-	used_dirs_init(&s->used);
+	*s = (struct syncer){ .loader = loader,
+			      .holders = *holders,
+			      .is_job = is_job };
+	map_init(&s->mounts);
+	map_init(&s->dirs);
+	map_init(&s->children);
+}
+
+void syncer_update(struct syncer *s)
+{
+	struct mount_view v = { 0 };
+
+	syncer_stop_mounts(s, false);
+	while (namespace_next_mount(tree(s), v.id, &v) == 0) {
+		struct sync_mount *m = map_get(&s->mounts, v.id);
+
+		if (m)
+			m->budget.pricing = sync_pricing_of(tree(s), &v);
+		else if (interval_of(s, v.id) >= 0)
+			sync_mount_start(s, &v);
+	}
+	s->has_started = true;
 }
 
 void syncer_stop(struct syncer *s)
 {
-	struct list *link;
-
-	for (link = s->mounts.next; link != &s->mounts; link = link->next)
-		end_mount(list_entry(link, struct mount_sync, link));
-	used_dirs_stop(&s->used);
+	syncer_stop_mounts(s, true);
 }
 
 bool syncer_idle(const struct syncer *s)
 {
-	return list_empty(&s->mounts) && !s->used.checks;
+	return !s->running;
 }
 
 void syncer_close(struct syncer *s)
 {
-	used_dirs_close(&s->used);
+	assert(!s->mounts.used && !s->dirs.used && !s->running);
+	assert(!s->parked && !s->late);
+	map_close(&s->mounts);
+	map_close(&s->dirs);
+	map_close(&s->children);
 }
 
 bool syncer_is_late(const struct syncer *s)
 {
-	const struct mount_sync *m;
-	const struct list *link;
-
-	if (s->used.is_job)
-		return s->used.late;
-	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
-		m = list_entry(link, struct mount_sync, link);
-		if (!m->stopping &&
-		    (!m->had_clean_round ||
-		     now_ms(s) - m->clean_round_ms >= m->interval_ms))
-			return true;
-	}
-	return false;
+	return s->late != 0;
 }
 
 struct sync_numbers syncer_numbers(const struct syncer *s)
 {
 	struct sync_numbers n = s->numbers;
-	const struct mount_sync *m;
-	const struct list *link;
+	const struct map_slot *slot;
 
-	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
-		m = list_entry(link, struct mount_sync, link);
-		n.mounts += !m->stopping;
-		if (!m->stopping && m->took_ms > m->interval_ms)
-			n.slow_mount = m->mount;
+	n.mounts = s->mounts.used;
+	for (size_t at = 0; (slot = map_next(&s->mounts, &at));) {
+		const struct sync_mount *m = slot->value;
+
+		if (m->sweep.took_ms > m->interval_ms)
+			n.slow_mount = m->id;
+		if (sync_polls_late_ms(m) > n.late_ms) {
+			n.late_ms = sync_polls_late_ms(m);
+			n.late_mount = m->id;
+		}
 	}
-	for (struct mount_view v = { 0 };
-	     !namespace_next_mount(tree(s), v.id, &v);)
-		n.mounts += own_options_of(tree(s), v.id).sync_is_auto;
-	n.late_ms = used_dirs_late_ms(&s->used, &n.late_mount);
 	return n;
 }

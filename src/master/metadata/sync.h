@@ -1,63 +1,100 @@
 /*
- * Background sync: periodically compares each mount that has the option
- * acached.sync.interval with its storage.
+ * Background sync: compares the directories in use with their storages.
  *
- * A *round* lists all completely listed directories of the mount again, at a
- * rate that rises if the round takes long.  The differences are journalled,
- * so new names appear and the blocks of changed or deleted files are dropped.
- * A round starts when nine tenths of the interval have passed since the
- * previous one began, or earlier if that one took long.  Clients therefore
- * usually find the metadata fresh and need not wait (freshness.h).
+ * Clients use a directory under a lease, unseen by the leader.  So before a
+ * directory is due, they are asked to return the lease, which they do unless
+ * they have just used it.  The next use then reaches the leader, and waits if
+ * the directory is overdue.  An idle mount thus sends no requests.
  *
- * With `auto`, and in a job's cluster, only the directories in use are kept
- * fresh (used_dirs.h).  A job has no periodic rounds, but *sweeps*: rounds over
- * one subtree, whose recursive listings take fewer requests than single checks.
- * A sweep skips unused directories, except below one that has many children in
- * use, and in a tree that uses of stale directories have paid for
- * (sweep_account.h).
+ * The option acached.sync.interval decides when a directory is refreshed:
  *
- * A round is aborted after repeated storage failures, and retried with
- * exponential backoff.  A new leader starts with a round.  Mounts with no
- * interval, or an interval of 0, cost nothing.  Runs on the master's loop.
+ * - `auto`: once a minute, as far as the mount's budget allows (sync_polls.c).
+ *   To all other modules, such a mount has no interval.
+ * - A duration: before that deadline, at any cost (sync_deadlines.c).  A
+ *   standing cluster counts every listed directory as used.
+ *
+ * A *check* refreshes one directory (sync_checks.c), and a *sweep* a tree
+ * (sync_sweeps.c).  The differences are journalled, so new names appear and the
+ * blocks of changed or deleted files are dropped.  Programs wait through
+ * freshness.h.  Runs on the master's loop.
  */
 #pragma once
 
-#include "base/list.h"
-#include "master/metadata/used_dirs.h"
+#include "master/metadata/loader.h"
+
+struct lease_holders {
+	bool (*exist)(void *owner, uint64_t dir);
+	/* Asks them to return the lease.  Returns how many were asked. */
+	unsigned (*recall)(void *owner, uint64_t dir);
+	/* Whether workers serve the directory, and how to end that. */
+	bool (*is_shared)(void *owner, uint64_t dir);
+	void (*unshare)(void *owner, uint64_t dir);
+	void *owner;
+};
 
 struct sync_numbers {
 	uint64_t mounts; /* with background sync */
-	uint64_t rounds; /* completed without failures */
+	uint64_t rounds; /* sweeps without failures */
 	struct loader_found found;
-	/* A mount whose last round took longer than its interval, or 0. */
+	/* A mount whose last sweep took longer than its interval, or 0. */
 	uint32_t slow_mount;
-	/* Of the mount with `auto` that is furthest behind. */
+	/* Of the mount with a budget that is furthest behind. */
 	uint32_t late_mount;
 	uint64_t late_ms;
 };
 
 struct syncer {
 	struct loader *loader;
-	struct list mounts; /* struct mount_sync */
+	struct lease_holders holders;
+	bool is_job, has_started;
 	struct sync_numbers numbers;
-	struct used_dirs used;
+
+	struct map mounts, dirs; /* by id */
+	struct map children;     /* the number of those in use, by parent */
+	int64_t leased_ms;       /* when the last lease was granted */
+	size_t running;          /* checks and sweeps */
+	size_t late; /* directories that may miss their deadline unnoticed */
+	size_t parked;
+	int64_t parked_ms; /* the recall of the first that is parked */
 };
 
 void syncer_init(struct syncer *s, struct loader *loader,
 		 const struct lease_holders *holders, bool is_job);
-/* Starts and stops syncing to match the mounts.  Call at the start, and
- * whenever the mounts have changed. */
+/* Starts and stops syncing to match the mounts.  Call at the start, after a
+ * stop, and whenever the mounts have changed. */
 void syncer_update(struct syncer *s);
-/* Call if a client waits for a new listing of a stale directory. */
-void syncer_note_stale(struct syncer *s, const struct inode_view *dir);
-/* Aborts all rounds. syncer_idle() becomes true when no listing is in flight.
- */
+/* After this, syncer_idle() becomes true when no request is in flight. */
 void syncer_stop(struct syncer *s);
 bool syncer_idle(const struct syncer *s);
 void syncer_close(struct syncer *s); /* stopped and idle */
 
-/* Whether some cached metadata may be older than its mount's interval, because
- * a round is late or none has completed yet. */
+/* ---- leases ---- */
+
+/* A client has the lease.  Without `is_use`, it has only reported an old one.
+ */
+void syncer_note_lease(struct syncer *s, uint64_t dir, bool is_use);
+/* A client has offered the lease back, but keeps it if `is_open`. */
+void syncer_note_offer(struct syncer *s, uint64_t dir, bool is_open);
+/* Whether a client may hold a parked directory (sync_polls.c).  Its last offer
+ * with `is_open` was at `kept_ms`, or that is 0. */
+bool syncer_has_parked(const struct syncer *s, uint64_t kept_ms);
+/* Such a client has asked for something. */
+void syncer_wake(struct syncer *s);
+
+/* ---- uses ---- */
+
+/* A program uses `entry`, or with NULL all known entries of `dir`.  Returns
+ * true if that is overdue, and the mount's budget has paid for revalidating it.
+ */
+bool syncer_use(struct syncer *s, uint64_t dir, const struct inode_view *entry);
+/* Like freshness_revalidate(), but it may join the check of the directory. */
+void syncer_revalidate(struct syncer *s, const struct inode_view *entry,
+		       struct revalidation *w,
+		       void (*done)(struct revalidation *w));
+/* Call if a client waits for a new listing of a stale directory. */
+void syncer_note_stale(struct syncer *s, const struct inode_view *dir);
+
+/* Whether some cached metadata may be older than its mount's deadline. */
 bool syncer_is_late(const struct syncer *s);
 
 struct sync_numbers syncer_numbers(const struct syncer *s);

@@ -188,11 +188,6 @@ uint64_t cached_bytes_of(const struct term *t, const struct inode_view *v);
  * `heartbeat` unless it is NULL. */
 void activity_record(struct term *t, const struct heartbeat_request *heartbeat);
 
-/* Notes a use of the entries of `dir`.  Returns whether the call must wait,
- * with used_dirs_await(). */
-bool serve_awaits_check(struct term *t, const struct rpc_call *call,
-			uint64_t session, uint64_t dir);
-
 /* Like sessions_lease() and sessions_lease_entry(), but these grant no lease if
  * every access must be revalidated against the storage. */
 uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,

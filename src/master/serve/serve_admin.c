@@ -129,8 +129,8 @@ static void report_late_sync(struct report *r, const struct term *t)
 	if (namespace_path(ns, v.root, path, sizeof(path)) < 0)
 		strcpy(path, "a mount");
 	snprintf(r->late, sizeof(r->late),
-		 "refreshes of %s are %llu s late, because the directories in "
-		 "use exceed its budget: if that matters, set "
+		 "the directories in use in %s exceed its refresh budget; "
+		 "refreshes are %llu s late: if that matters, set "
 		 "acached.sync.interval to a duration",
 		 path, (unsigned long long)sync.late_ms / 1000);
 	r->warnings[r->reply.warnings.n++] = str_of(r->late);

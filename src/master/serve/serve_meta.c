@@ -185,6 +185,18 @@ bool serve_is_deferred(struct term *t, uint64_t dir, const uint64_t *visitor,
 		(struct deferred_call){ handler, t, call, req });
 }
 
+/* Like syncer_use().  Only mountpoints with -o dataset have no session, and
+ * those want no changes. */
+static bool use_waits(struct term *t, const struct rpc_call *call,
+		      uint64_t session, uint64_t dir,
+		      const struct inode_view *entry)
+{
+	const uint32_t role = rpc_call_peer(call)->role;
+
+	return (session || (role != RPC_FUSE && role != RPC_WORKER)) &&
+	       syncer_use(&t->syncer, dir, entry);
+}
+
 /* lookup */
 
 struct lookup {
@@ -204,8 +216,10 @@ static size_t names_behind(struct term *t, const struct lookup_request *req,
 	char version[VERSION_MAX];
 	size_t n = 0;
 
-	if (req->next && (restored_has(tree(t), v->parent) ||
-			  freshness_listing_is_overdue(&t->loader, v->parent)))
+	if (req->next &&
+	    (restored_has(tree(t), v->parent) ||
+	     freshness_listing_is_overdue(&t->loader, v->parent) ||
+	     (req->session && syncer_use(&t->syncer, v->parent, NULL))))
 		return 0;
 	for (size_t i = 0; i < most_next(req->next); i++) {
 		if (namespace_next(tree(t), v->parent, at.id, &at))
@@ -368,16 +382,11 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 	    serve_is_deferred(t, dir.id, &req->session, serve_lookup, call,
 			      req))
 		return;
-	if (rv == 0 && freshness_is_stale(&t->loader, &v)) {
+	if (rv == 0 && (freshness_is_stale(&t->loader, &v) ||
+			use_waits(t, call, req->session, req->parent, &v))) {
 		op = lookup_op(t, call, req);
-		freshness_revalidate(&t->loader, &v, &op->revalidation,
-				     on_lookup_revalidated);
-		return;
-	}
-	if (rv == 0 && serve_awaits_check(t, call, req->session, req->parent)) {
-		op = lookup_op(t, call, req);
-		used_dirs_await(&t->syncer.used, req->parent, &op->revalidation,
-				on_lookup_revalidated);
+		syncer_revalidate(&t->syncer, &v, &op->revalidation,
+				  on_lookup_revalidated);
 		return;
 	}
 	if (rv == 0) {
@@ -531,10 +540,10 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	int rv = req->refresh ? -EAGAIN
 			      : resolve_known(&t->loader, req->path.ptr,
 					      req->path.len, &v);
-	const bool old =
-		rv == 0 && !req->known && freshness_is_stale(&t->loader, &v);
+	const bool old = rv == 0 && !req->known &&
+			 (freshness_is_stale(&t->loader, &v) ||
+			  use_waits(t, call, 0, v.parent, &v));
 	struct object_place at;
-	bool waits;
 
 	if (req->known && (rv == -EAGAIN || rv == -ENOENT) &&
 	    !objects_locate(&t->objects, req->path, &at) && !at.is_hidden)
@@ -542,9 +551,7 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	if (rv == 0 && serve_is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent,
 					 NULL, serve_stat, call, req))
 		return;
-	waits = rv == 0 && !old && !req->known && !v.is_mount_point &&
-		serve_awaits_check(t, call, 0, v.parent);
-	if (rv == 0 && !old && !waits) {
+	if (rv == 0 && !old) {
 		reply_stat(t, call, &v);
 		return;
 	}
@@ -556,14 +563,9 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	op->term = t;
 	op->call = call;
 	op->req = req;
-	if (waits) {
-		used_dirs_await(&t->syncer.used, v.parent, &op->revalidation,
-				on_stat_revalidated);
-		return;
-	}
 	if (old) {
-		freshness_revalidate(&t->loader, &v, &op->revalidation,
-				     on_stat_revalidated);
+		syncer_revalidate(&t->syncer, &v, &op->revalidation,
+				  on_stat_revalidated);
 		return;
 	}
 	if (req->refresh)
@@ -781,14 +783,17 @@ static bool may_list_at_once(struct term *t, const struct inode_view *dir)
 }
 
 /* A session fetches known entries to answer later lookups from its cache. */
-static bool list_is_stale(struct term *t, const struct list_request *req,
+static bool list_is_stale(struct term *t, const struct rpc_call *call,
+			  const struct list_request *req,
 			  const struct inode_view *dir)
 {
 	if (req->known)
 		return req->session &&
-		       freshness_listing_is_overdue(&t->loader, dir->id);
+		       (freshness_listing_is_overdue(&t->loader, dir->id) ||
+			syncer_use(&t->syncer, dir->id, NULL));
 	return !req->refresh && !req->after &&
-	       freshness_listing_is_stale(&t->loader, dir);
+	       (freshness_listing_is_stale(&t->loader, dir) ||
+		use_waits(t, call, req->session, dir->id, NULL));
 }
 
 /* `op`, or NULL if there is none yet. */
@@ -807,22 +812,13 @@ static void list_dir(struct term *t, struct rpc_call *call,
 		speculation_note_use(&t->loader, dir->id, USED_BY_LISTING);
 	if (!S_ISDIR(dir->mode)) {
 		rpc_fail_err(call, -ENOTDIR, NULL);
-	} else if (known && list_is_stale(t, req, dir)) {
+	} else if (known && list_is_stale(t, call, req, dir)) {
 		syncer_note_stale(&t->syncer, dir);
 		if (!op)
 			op = list_op(t, call, req);
 		op->dir = dir->id;
 		freshness_revalidate_listing(&t->loader, dir, &op->revalidation,
 					     on_listing_revalidated);
-		return;
-	} else if (known && !req->refresh && !req->after &&
-		   (req->session || !req->known) &&
-		   serve_awaits_check(t, call, req->session, dir->id)) {
-		if (!op)
-			op = list_op(t, call, req);
-		op->dir = dir->id;
-		used_dirs_await(&t->syncer.used, dir->id, &op->revalidation,
-				on_listing_revalidated);
 		return;
 	} else if (known && (!req->refresh || req->after || !dir->mount)) {
 		reply_list(t, call, req, dir);

@@ -235,14 +235,3 @@ void serve_outdate_objects(void *role, struct rpc_call *call,
 	}
 	outdate_release(op);
 }
-
-/* The only mountpoints without a session have -o dataset, and want no changes.
- */
-bool serve_awaits_check(struct term *t, const struct rpc_call *call,
-			uint64_t session, uint64_t dir)
-{
-	const uint32_t role = rpc_call_peer(call)->role;
-
-	return (session || (role != RPC_FUSE && role != RPC_WORKER)) &&
-	       used_dirs_use(&t->syncer.used, dir);
-}

@@ -296,7 +296,7 @@ void serve_share_page(void *role, struct rpc_call *call, const void *request)
 	if (!sh || restored_has(tree(t), dir.id) ||
 	    !(ready || may_load(t, req, sh)) ||
 	    freshness_listing_is_stale(&t->loader, &dir) ||
-	    used_dirs_use(&t->syncer.used, dir.id)) {
+	    syncer_use(&t->syncer, dir.id, NULL)) {
 		reply_result(call, SHARE_NOT_NOW);
 		return;
 	}

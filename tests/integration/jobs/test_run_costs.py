@@ -225,6 +225,15 @@ shutil.rmtree("data/out/_temporary")
 open("data/out/_SUCCESS", "w").close()""", options=WRITABLE, stored=81)
 
 
+def refreshed():
+    objects = classes(300, 2)
+    return Job(objects, """
+import time
+for epoch in range(35):
+    assert len(glob.glob("data/train/*/*")) == 600
+    time.sleep(2)""", options=(*READ_ONLY, "--refresh=auto"))
+
+
 def tar():
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w") as out:
@@ -316,6 +325,8 @@ for epoch in range(2):
 
 def case(name):
     """A job whose name ends in "+" has --s3-immutable."""
+    if name == "refreshed":  # It takes over a minute.
+        return pytest.param(name, marks=pytest.mark.full)
     needs = {"s3fs": "s3_readers", "parquet": "pyarrow"}.get(name.rstrip("+"))
     return pytest.param(name, marks=[pytest.mark.full, pytest.mark.skipif(
         not os.path.isdir(SERVERS + "/" + needs),

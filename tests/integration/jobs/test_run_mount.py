@@ -179,6 +179,12 @@ def test_no_command_line_keeps_an_option(desk, bucket):
     desk.unmount()
 
 
+def test_a_read_only_mount_is_refreshed_within_a_budget(desk):
+    desk.mount("--read-only")
+    assert "already shows" in desk.mount("--read-only", "--refresh=auto")
+    desk.unmount()
+
+
 def test_a_repeat_must_ask_for_the_same(desk):
     first = "-o", "noatime,noexec"
     desk.mount(*first, folder="new//./data")

@@ -58,6 +58,22 @@ def test_idle_mounts_send_nothing_and_are_fresh_at_their_next_use(cluster):
 
 @pytest.mark.full
 @pytest.mark.timeout(240)
+def test_names_that_were_cached_before_the_option_are_refreshed(cluster):
+    cluster.master_node()
+    os.makedirs(cluster.storage + "/d")
+    put(cluster.storage + "/d/file", b"old")
+    cluster.fs("mount", "/m", "file://" + cluster.storage, "--option",
+               "acached.sync.interval=never")
+    path = cluster.fuse_node("fuse").at("m/d/file")
+    assert os.stat(path).st_mode & 0o044
+    cluster.fs("updateMount", "/m", "--option", "acached.sync.interval=auto")
+    os.chmod(cluster.storage + "/d/file", 0o600)
+    wait_for("the new mode", lambda: not os.stat(path).st_mode & 0o044,
+             INTERVAL + 10, every=0.5)
+
+
+@pytest.mark.full
+@pytest.mark.timeout(240)
 def test_workers_serve_names_that_are_refreshed(cluster):
     nodes = Nodes(cluster, 1, FEW)
     nodes.mount_files()

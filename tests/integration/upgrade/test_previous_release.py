@@ -207,6 +207,32 @@ def test_an_old_worker_keeps_no_part_until_it_is_upgraded(cluster, installed,
     acached.wait_for("nothing is kept", lambda: kept_bytes() == 0)
 
 
+@pytest.mark.auto_sync
+def test_only_mounts_of_the_new_format_are_refreshed_by_default(
+        cluster, installed, old):
+    def synced():
+        return cluster.admin_json("report")["numbers"]["sync_mounts"]
+
+    def turn_on(**how):
+        return cluster.fs("updateMount", "/early", "--option",
+                          "acached.sync.interval=auto", **how)
+
+    cluster.start(mountpoint=False)
+    hand_over(cluster, installed, cluster.program)
+    cluster.fs("mount", "/early", "file://" + cluster.storage)
+    assert "upgrade finalize" in turn_on(check=False).stderr
+    hand_over(cluster, installed, old)
+    cluster.fs("updateMount", "/early", "--option", "acached.preload=false")
+    hand_over(cluster, installed, cluster.program)
+    cluster.admin("upgrade finalize")
+    cluster.fs("updateMount", "/early", "--option", "acached.preload=true")
+    assert synced() == 0
+    cluster.fs("mount", "/late", "file://" + cluster.storage)
+    assert synced() == 1
+    turn_on()
+    assert synced() == 2
+
+
 def test_the_help_names_the_release_to_roll_back_to(cluster):
     text = " ".join(cluster.run("admin", "upgrade", "--help").stdout.split())
     assert "roll back to %s." % VERSION in text

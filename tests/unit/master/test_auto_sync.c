@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/namespace/tree/restored.h"
+#include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/resolve.h"
 #include "master/metadata/sync_budget.h"
@@ -27,9 +29,9 @@ static struct term *term(void)
 	return f.master.master->term;
 }
 
-static struct used_dirs *auto_sync(void)
+static struct syncer *auto_sync(void)
 {
-	return &term()->syncer.used;
+	return &term()->syncer;
 }
 
 static bool is_held(void *owner ATTR_UNUSED, uint64_t dir)
@@ -69,8 +71,8 @@ static uint64_t run(uint64_t ms)
 		while (client.n_offers) {
 			const uint64_t dir = client.offers[--client.n_offers];
 
-			used_dirs_note_offer(auto_sync(), dir,
-					     client.has_open_files);
+			syncer_note_offer(auto_sync(), dir,
+					  client.has_open_files);
 			if (!client.has_open_files && !client.has_share)
 				map_remove(&client.held, dir);
 		}
@@ -110,7 +112,7 @@ static struct inode_view known(const char *path)
 static void hold(const char *path)
 {
 	map_put(&client.held, known(path).id, &client);
-	used_dirs_note_lease(auto_sync(), known(path).id, true);
+	syncer_note_lease(auto_sync(), known(path).id, true);
 }
 
 static void put_dirs(const char *stem, int dirs, int files)
@@ -239,12 +241,12 @@ static void an_open_file_is_no_use(void **state ATTR_UNUSED)
 	use_tree(2, 1);
 	client.is_idle = client.has_open_files = true;
 	assert_int_equal(run(59000), 0);
-	assert_true(used_dirs_has_parked(auto_sync(), loop_now_ms(f.loop)));
-	assert_false(used_dirs_has_parked(auto_sync(), 0));
+	assert_true(syncer_has_parked(auto_sync(), loop_now_ms(f.loop)));
+	assert_false(syncer_has_parked(auto_sync(), 0));
 	assert_int_equal(run(10 * MINUTE), 0);
-	used_dirs_wake(auto_sync());
+	syncer_wake(auto_sync());
 	assert_int_equal(run(1000), 2);
-	assert_false(used_dirs_has_parked(auto_sync(), loop_now_ms(f.loop)));
+	assert_false(syncer_has_parked(auto_sync(), loop_now_ms(f.loop)));
 }
 
 static void a_share_ends_only_when_it_is_idle(void **state ATTR_UNUSED)
@@ -269,6 +271,86 @@ static void names_without_a_listing_are_looked_up(void **state ATTR_UNUSED)
 	fake_ufs_put(f.bucket, "c000/02999", 2);
 	assert_in_range(run(MINUTE), 1, 60);
 	assert_int_equal(known("/data/c000/02999").length, 2);
+}
+
+/* A listing that is given up leaves 1,000 names of the directory. */
+static void know_a_part(void)
+{
+	put_dirs("c", 1, 3000);
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(length_of("/data/c000/02999"), 1);
+	listing_begin(&term()->loader, known("/data/c000").id, 2);
+	run(1000);
+	assert_int_equal(known("/data/c000/00900").length, 1);
+	assert_int_equal(known("/data/c000").complete_ms, 0);
+}
+
+static void a_use_checks_its_name_in_a_huge_directory(void **state ATTR_UNUSED)
+{
+	know_a_part();
+	hold("/data/c000");
+	assert_in_range(run(5 * MINUTE), 30, 5 * 60);
+	fake_ufs_put(f.bucket, "c000/00900", 2);
+	assert_int_equal(length_of("/data/c000/00900"), 2);
+	assert_in_range(late_s(), 3 * 60, 5 * 60);
+}
+
+static void a_new_leader_trusts_no_old_lookup(void **state ATTR_UNUSED)
+{
+	put_dirs("c", 1, 3000);
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(length_of("/data/c000/02999"), 1);
+	fake_ufs_put(f.bucket, "c000/02999", 2);
+	run(2 * MINUTE);
+	sim_master_crash(&f.master);
+	sim_master_start(&f.master);
+	sim_run(f.loop, 5000);
+	assert_int_equal(length_of("/data/c000/02999"), 2);
+}
+
+/* Each name of such a listing takes a request. */
+static void listings_with_heads_cost_more(void **state ATTR_UNUSED)
+{
+	const struct mount_view web = { .uri = str("https://host/data") };
+	struct sync_budget b;
+
+	sync_budget_init(&b, 0, sync_pricing_of(NULL, &web));
+	assert_true(sync_budget_lasts(&b, sync_budget_listing(&b, 59)));
+	assert_false(sync_budget_lasts(&b, sync_budget_listing(&b, 60)));
+}
+
+static void a_past_outage_does_not_outlast_a_pause(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
+	const struct fake_ufs_faults failing = { .fail_per_million = 1000000 };
+
+	use_tree(1, 1);
+	client.is_idle = true;
+	run(2 * MINUTE);
+	fake_ufs_set(f.bucket, &failing);
+	assert_int_equal(length_of("/data/c000/00000"), 1);
+	run(2 * MINUTE);
+	fake_ufs_set(f.bucket, &slow);
+	fake_ufs_put(f.bucket, "c000/00000", 2);
+	assert_int_equal(length_of("/data/c000/00000"), 2);
+}
+
+/* The budget does not limit the checks of a backup's names. */
+static void restored_names_wait_beyond_the_budget(void **state ATTR_UNUSED)
+{
+	struct namespace *ns = journal_namespace(term()->o.journal);
+	uint64_t dir;
+
+	use_tree(300, 2);
+	dir = known("/data/c299").id;
+	run(2 * MINUTE);
+	restored_mark_all(ns);
+	run(10000);
+	assert_true(late_s() && restored_has(ns, dir));
+	fake_ufs_put(f.bucket, "c299/00001", 2);
+	assert_int_equal(length_of("/data/c299/00001"), 2);
+	run(10 * MINUTE);
+	assert_false(restored_has(ns, dir));
 }
 
 static void directories_need_no_lookup_until_they_are_gone(
@@ -345,7 +427,7 @@ static void a_huge_directory_is_saved_for(void **state ATTR_UNUSED)
 	struct sync_budget b;
 	int64_t cost;
 
-	sync_budget_init(&b, 0, true);
+	sync_budget_init(&b, 0, PRICED_BY_STAT);
 	cost = sync_budget_listing(&b, 29999);
 	sync_budget_earn(&b, 239000, cost);
 	assert_false(sync_budget_spend(&b, cost, true));
@@ -367,6 +449,11 @@ TEST_MAIN(CLIENT(used_directories_are_refreshed),
 	  CLIENT(an_idle_mount_sends_nothing), CLIENT(an_open_file_is_no_use),
 	  CLIENT(a_share_ends_only_when_it_is_idle),
 	  CLIENT(names_without_a_listing_are_looked_up),
+	  CLIENT(a_use_checks_its_name_in_a_huge_directory),
+	  CLIENT(a_new_leader_trusts_no_old_lookup),
+	  CLIENT(listings_with_heads_cost_more),
+	  CLIENT(a_past_outage_does_not_outlast_a_pause),
+	  CLIENT(restored_names_wait_beyond_the_budget),
 	  CLIENT(directories_need_no_lookup_until_they_are_gone),
 	  CLIENT(only_one_use_waits_for_a_silent_storage),
 	  CLIENT(a_mount_keeps_its_default),

@@ -124,8 +124,9 @@ static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 	};
 
 	assert_int_equal(mount_synced("5"), -EINVAL);
-	assert_string_equal(f.text, "acached.sync.interval=5: expected never, "
-				    "0 or a duration such as 5m");
+	assert_string_equal(f.text,
+			    "acached.sync.interval=5: expected auto, never, "
+			    "0 or a duration such as 5m");
 	assert_int_equal(mount_synced("-5m"), -EINVAL);
 	assert_int_equal(mount_synced(""), -EINVAL);
 	assert_int_equal(mount_synced("99999999999999999999d"), -EINVAL);

@@ -87,8 +87,7 @@ static uint64_t work(int intervals)
 
 	for (int ms = 0; ms < intervals * INTERVAL_MS; ms += STEP_MS) {
 		for (size_t i = 0; i < n_used; i++)
-			used_dirs_note_lease(&term()->syncer.used, used[i],
-					     true);
+			syncer_note_lease(&term()->syncer, used[i], true);
 		sim_run(f.loop, STEP_MS);
 	}
 	return n_lists() - before;
@@ -154,8 +153,7 @@ static void lookups_do_not_split_groups(void **state ATTR_UNUSED)
 	fake_ufs_set(f.bucket, &slow);
 	for (int i = 0; i < 200; i++) {
 		for (size_t j = 0; j < n_used; j++)
-			used_dirs_note_lease(&term()->syncer.used, used[j],
-					     true);
+			syncer_note_lease(&term()->syncer, used[j], true);
 		snprintf(path, sizeof(path), "/data/%02d/f", i * 7 % 50);
 		assert_int_equal(stat_path(path, true), 0);
 	}
@@ -185,7 +183,7 @@ static void resume_with(int n)
 		used[n_used++] = f.id;
 		strcat(path, "/f");
 		assert_int_equal(stat_path(path, false), 0);
-		used_dirs_note_lease(&term()->syncer.used, used[i], true);
+		syncer_note_lease(&term()->syncer, used[i], true);
 		sim_run(f.loop, 5);
 	}
 }
@@ -217,7 +215,7 @@ static void a_slowed_job_gets_a_sweep(void **state ATTR_UNUSED)
 		assert_int_equal(stat_path(path, false), 0);
 		used[i % 5] = f.id;
 		n_used = 5;
-		used_dirs_note_lease(&term()->syncer.used, f.id, true);
+		syncer_note_lease(&term()->syncer, f.id, true);
 		sim_run(f.loop, 300);
 	}
 	assert_int_equal(known_length("/data/299/f"), 2);

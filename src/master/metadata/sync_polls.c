@@ -1,5 +1,5 @@
 /*
- * Schedules the checks of mounts with acached.sync.interval=auto (used_dirs.h).
+ * Schedules the checks of mounts with acached.sync.interval=auto (sync.h).
  *
  * Each mount earns one request, or 100 stat calls of file://, a second, and
  * keeps up to a minute's worth.  Small directories go first.  A quarter of the
@@ -16,10 +16,11 @@
  * directory with an open file is then *parked*: its holders are told that the
  * sync is late, so that they ask before they use anything.
  */
-#include "master/metadata/used_dirs_private.h"
+#include "master/metadata/sync_private.h"
 
 #include <sys/param.h>
 
+#include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/persist/persist_ops.h"
 
 enum {
@@ -39,7 +40,7 @@ static void dir_on_timer(struct timer *t);
 /* ---- a directory ---- */
 
 /* Also takes note of a listing that anybody has made. */
-static int64_t dir_age_ms(struct used_dir *d, const struct inode_view *v)
+static int64_t dir_age_ms(struct sync_dir *d, const struct inode_view *v)
 {
 	const struct loader *l = d->m->s->loader;
 	const int64_t age_ms =
@@ -50,48 +51,50 @@ static int64_t dir_age_ms(struct used_dir *d, const struct inode_view *v)
 	return since(d->m, d->checked_ms);
 }
 
-static void dir_rest(struct used_dir *d, int64_t ms)
+static void dir_rest(struct sync_dir *d, int64_t ms)
 {
-	used_dir_set_state(d, DIR_RESTING);
+	sync_dir_set_state(d, DIR_RESTING);
 	loop_timer_stop(&d->timer);
 	loop_timer_start(loop_of(d->m), &d->timer, (uint64_t)MAX(ms, 0),
 			 dir_on_timer);
 }
 
-static void dir_queue(struct used_dir *d)
+static void dir_queue(struct sync_dir *d)
 {
-	struct used_mount *m = d->m;
+	struct sync_mount *m = d->m;
 	unsigned class = 0;
 
-	for (unsigned n = used_dir_names(d); n >= 4 && class < CLASSES - 2;
-	     n /= 4)
+	sync_check_plan(d);
+	for (unsigned n = namespace_count_children(tree(m->s), d->id);
+	     n >= 4 && class < CLASSES - 2; n /= 4)
 		class ++;
-	if (used_dir_cost(d) > SYNC_BURST)
+	if (d->plan.is_large)
 		class = CLASSES - 1;
 	dir_rest(d, INTERVAL_MS);
-	used_dir_set_state(d, DIR_DUE);
+	sync_dir_set_state(d, DIR_DUE);
 	d->due_ms = now_ms(m);
+	if (!d->after)
+		d->first_due_ms = d->due_ms;
 	list_push_back(&m->due[class], &d->link);
 	if (list_empty(&m->poll.link))
 		loop_timer_start(loop_of(m), &m->poll, 100, mount_on_poll);
 }
 
-static bool dir_was_just_used(const struct used_dir *d)
+static bool dir_was_just_used(const struct sync_dir *d)
 {
 	return since(d->m, d->used_ms) < RECENT_MS;
 }
 
 /* Returns whether it needs a check.  Otherwise it rests, or is freed. */
-static bool dir_review(struct used_dir *d)
+static bool dir_review(struct sync_dir *d)
 {
 	struct inode_view v;
-	const bool exists =
-		d->m->on && !namespace_get(tree(d->m->s), d->id, &v);
+	const bool exists = !namespace_get(tree(d->m->s), d->id, &v);
 
 	if (exists && dir_age_ms(d, &v) < DUE_MS)
 		dir_rest(d, DUE_MS - since(d->m, d->checked_ms));
-	else if (!exists || !(dir_was_just_used(d) || used_dir_is_held(d)))
-		used_dir_free(d);
+	else if (!exists || !(dir_was_just_used(d) || sync_dir_is_held(d)))
+		sync_dir_free(d);
 	else
 		return true;
 	return false;
@@ -99,7 +102,7 @@ static bool dir_review(struct used_dir *d)
 
 static void dir_on_timer(struct timer *t)
 {
-	struct used_dir *d = container_of(t, struct used_dir, timer);
+	struct sync_dir *d = container_of(t, struct sync_dir, timer);
 
 	if (!dir_review(d))
 		return;
@@ -110,82 +113,87 @@ static void dir_on_timer(struct timer *t)
 }
 
 /* Lookups leave no time in the journal, so the names of an incomplete directory
- * count as being as old as this term's knowledge of the mount. */
-void used_polls_add(struct used_dir *d, const struct inode_view *v)
+ * count as being as old as the mount, or as overdue after a failover. */
+void sync_polls_add(struct sync_dir *d, const struct inode_view *v)
 {
 	if (!v->complete_ms)
-		d->checked_ms =
-			used_dir_names(d) ? d->m->began_ms : now_ms(d->m);
+		d->checked_ms = namespace_count_children(tree(d->m->s), d->id)
+					? d->m->created_ms
+					: now_ms(d->m);
 	dir_rest(d, DUE_MS - dir_age_ms(d, v));
 }
 
 /* A directory that is being moved, or forgotten, has to come again. */
-bool used_polls_confirm(struct used_dir *d)
+bool sync_polls_confirm(struct sync_dir *d)
 {
-	const struct used_dirs *s = d->m->s;
+	const struct syncer *s = d->m->s;
 	struct inode_view v;
 
+	if (!d->after)
+		d->began_ms = now_ms(d->m);
 	if (!namespace_get(tree(s), d->id, &v) &&
 	    !persist_ops_hide_dir(tree(s), d->id) &&
 	    !last_use_has(&s->loader->use, d->id, USE_FORGETTING))
 		return true;
+	d->is_awaited = false;
 	dir_rest(d, RETRY_MS);
 	return false;
 }
 
-void used_polls_checked(struct used_dir *d, int64_t began_ms, bool failed)
+void sync_polls_checked(struct sync_dir *d, bool failed)
 {
+	d->is_awaited = false;
 	if (failed) {
 		d->after = 0;
 		dir_rest(d, RETRY_MS);
 	} else if (d->after) {
 		dir_rest(d, 0);
 	} else {
-		d->checked_ms = began_ms;
-		dir_rest(d, MAX(DUE_MS - since(d->m, began_ms), RETRY_MS));
+		d->checked_ms = d->began_ms;
+		dir_rest(d, MAX(DUE_MS - since(d->m, d->began_ms), RETRY_MS));
 	}
 }
 
 /* ---- polls ---- */
 
-static struct used_dir *mount_oldest_due(const struct used_mount *m)
+static struct sync_dir *mount_oldest_due(const struct sync_mount *m)
 {
-	struct used_dir *oldest = NULL, *d;
+	struct sync_dir *oldest = NULL, *d;
 
 	for (unsigned i = 0; i < CLASSES; i++) {
 		if (list_empty(&m->due[i]))
 			continue;
-		d = list_entry(m->due[i].next, struct used_dir, link);
+		d = list_entry(m->due[i].next, struct sync_dir, link);
 		if (!oldest || d->due_ms <= oldest->due_ms)
 			oldest = d;
 	}
 	return oldest;
 }
 
-static void mount_earn(struct used_mount *m)
+static void mount_earn(struct sync_mount *m)
 {
-	const struct used_dir *oldest = mount_oldest_due(m);
+	const struct sync_dir *oldest = mount_oldest_due(m);
 
-	sync_budget_earn(&m->budget, now_ms(m),
-			 oldest ? used_dir_cost(oldest) : 0);
+	sync_budget_earn(&m->budget, now_ms(m), oldest ? oldest->plan.cost : 0);
 }
 
-static bool dir_pay(struct used_dir *d)
+static bool dir_pay(struct sync_dir *d)
 {
-	struct used_mount *m = d->m;
+	struct sync_mount *m = d->m;
 
-	if (!sync_budget_spend(&m->budget, used_dir_cost(d),
+	sync_check_plan(d);
+	if (!sync_budget_spend(&m->budget, d->plan.cost,
 			       d == mount_oldest_due(m)))
 		return false;
 	loop_timer_stop(&d->timer);
-	used_check_queue(d);
+	sync_check_queue(d);
 	return true;
 }
 
 /* Acts on the answers to its recall.  Returns whether it is in use. */
-static bool dir_settle(struct used_dir *d)
+static bool dir_settle(struct sync_dir *d)
 {
-	struct used_mount *m = d->m;
+	struct sync_mount *m = d->m;
 	const struct lease_holders *h = &m->s->holders;
 	const bool is_shared = h->is_shared(h->owner, d->id);
 
@@ -198,7 +206,7 @@ static bool dir_settle(struct used_dir *d)
 		h->unshare(h->owner, d->id);
 	dir_rest(d, POLL_MS);
 	if (d->is_open) {
-		used_dir_set_state(d, DIR_PARKED);
+		sync_dir_set_state(d, DIR_PARKED);
 		list_push_back(&m->parked, &d->link);
 		if (m->s->parked == 1)
 			m->s->parked_ms = d->recalled_ms;
@@ -206,10 +214,10 @@ static bool dir_settle(struct used_dir *d)
 	return false;
 }
 
-static void mount_settle(struct used_mount *m)
+static void mount_settle(struct sync_mount *m)
 {
 	bool any_in_use = false;
-	struct used_dir *d;
+	struct sync_dir *d;
 
 	for (unsigned i = 0; i < m->n_recalled; i++) {
 		d = map_get(&m->s->dirs, m->recalled[i]);
@@ -229,9 +237,9 @@ static void mount_settle(struct used_mount *m)
 }
 
 /* Returns false if it is too soon. */
-static bool dir_recall(struct used_dir *d, int64_t gap_ms)
+static bool dir_recall(struct sync_dir *d, int64_t gap_ms)
 {
-	struct used_mount *m = d->m;
+	struct sync_mount *m = d->m;
 	const struct lease_holders *h = &m->s->holders;
 
 	if (m->n_recalled == LEASE_BATCH || since(m, d->recalled_ms) < gap_ms)
@@ -245,26 +253,23 @@ static bool dir_recall(struct used_dir *d, int64_t gap_ms)
 
 /* Recalls as many as the next poll can pay for.  A recall costs clients their
  * cached names, so the others are left alone. */
-static void mount_recall(struct used_mount *m)
+static void mount_recall(struct sync_mount *m)
 {
-	struct used_dir *d = mount_oldest_due(m);
+	struct sync_dir *d = mount_oldest_due(m);
 	int64_t room = MAX(m->budget.credit + POLL_MS, 0) * m->reach;
 	unsigned scanned = 0;
 
 	if (!d)
 		return;
-	dir_recall(d, m->budget.saved >= used_dir_cost(d) ? RECALL_GAP_MS
-							  : IDLE_MS);
+	dir_recall(d,
+		   m->budget.saved >= d->plan.cost ? RECALL_GAP_MS : IDLE_MS);
 	for (unsigned i = 0; i < CLASSES - 1 && room >= 0; i++) {
 		for (struct list *link = m->due[i].next;
 		     link != &m->due[i] && room >= 0 && scanned++ < SCAN_MAX;
 		     link = link->next) {
-			d = list_entry(link, struct used_dir, link);
-			if (used_dir_cost(d) > SYNC_BURST)
-				continue; /* It has grown. */
-			if (used_dir_cost(d) > room ||
-			    dir_recall(d, RECALL_GAP_MS))
-				room -= used_dir_cost(d);
+			d = list_entry(link, struct sync_dir, link);
+			if (d->plan.cost > room || dir_recall(d, RECALL_GAP_MS))
+				room -= d->plan.cost;
 		}
 	}
 	d = map_get(&m->s->dirs, m->witness);
@@ -272,9 +277,19 @@ static void mount_recall(struct used_mount *m)
 		dir_recall(d, RECALL_GAP_MS);
 }
 
+void syncer_note_offer(struct syncer *s, uint64_t dir, bool is_open)
+{
+	struct sync_dir *d = map_get(&s->dirs, dir);
+
+	if (!d)
+		return;
+	d->holders -= d->holders != 0;
+	d->is_open |= is_open;
+}
+
 static void mount_on_poll(struct timer *t)
 {
-	struct used_mount *m = container_of(t, struct used_mount, poll);
+	struct sync_mount *m = container_of(t, struct sync_mount, poll);
 
 	mount_earn(m);
 	mount_settle(m);
@@ -285,96 +300,128 @@ static void mount_on_poll(struct timer *t)
 
 /* ---- uses ---- */
 
-static void mount_wake(struct used_mount *m)
+static void mount_wake(struct sync_mount *m)
 {
 	m->used_ms = now_ms(m);
 	if (!list_empty(&m->parked))
 		mount_earn(m);
 	while (!list_empty(&m->parked)) {
-		struct used_dir *d =
-			list_entry(m->parked.next, struct used_dir, link);
+		struct sync_dir *d =
+			list_entry(m->parked.next, struct sync_dir, link);
 
 		if (!dir_pay(d))
 			dir_queue(d);
 	}
 }
 
-bool used_dirs_has_parked(const struct used_dirs *s, uint64_t kept_ms)
+bool syncer_has_parked(const struct syncer *s, uint64_t kept_ms)
 {
 	return s->parked && kept_ms && (int64_t)kept_ms >= s->parked_ms;
 }
 
-void used_dirs_wake(struct used_dirs *s)
+void syncer_wake(struct syncer *s)
 {
 	const struct map_slot *slot;
 
 	for (size_t at = 0; s->parked && (slot = map_next(&s->mounts, &at));) {
-		struct used_mount *m = slot->value;
+		struct sync_mount *m = slot->value;
 
 		if (!list_empty(&m->parked))
 			mount_wake(m);
 	}
 }
 
-void used_polls_note_use(struct used_dir *d)
+void sync_polls_note_use(struct sync_dir *d)
 {
 	d->used_ms = now_ms(d->m);
 	mount_wake(d->m);
 }
 
-/* Nothing waits for a storage that has just failed to answer. */
-static bool mount_answers(const struct used_mount *m)
+/* Starts the check of an overdue directory, if the budget lasts.  Returns
+ * whether programs wait for it.  They do not if savings have paid for it. */
+static bool dir_check_now(struct sync_dir *d)
 {
-	return !m->silent_checks && since(m, m->failed_ms) >= INTERVAL_MS &&
-	       !outage_is_active(m->s->loader, m->id);
+	struct sync_budget *b = &d->m->budget;
+
+	if (d->state == DIR_RESTING)
+		dir_queue(d);
+	if (d->state == DIR_DUE)
+		d->is_awaited = !d->plan.is_large &&
+				sync_budget_lasts(b, d->plan.cost) &&
+				dir_pay(d);
+	else
+		d->is_awaited |= !d->plan.is_large && sync_budget_lasts(b, 0);
+	if (d->is_awaited && d->state == DIR_QUEUED)
+		sync_check_start(d);
+	return d->is_awaited;
 }
 
-bool used_dirs_use(struct used_dirs *s, uint64_t dir)
+/* A lookup that is under way costs nothing more. */
+static bool entry_pay(struct sync_mount *m, const struct inode_view *v)
 {
-	const struct used_mount *m;
-	struct used_dir *d;
+	const int64_t cost = sync_check_entry_cost(m, v);
+
+	if (!cost)
+		return false;
+	if (map_get(&m->s->loader->stats,
+		    negative_hash(v->parent, v->name.ptr, v->name.len)))
+		return true;
+	return sync_budget_lasts(&m->budget, cost) &&
+	       sync_budget_spend(&m->budget, cost, false);
+}
+
+bool syncer_use(struct syncer *s, uint64_t dir, const struct inode_view *entry)
+{
+	const struct sync_mount *m;
+	struct sync_dir *d;
 	struct inode_view v;
+	bool is_checking;
 
 	if (!s->mounts.used || namespace_get(tree(s), dir, &v))
 		return false;
 	m = map_get(&s->mounts, v.mount);
-	d = m && !m->interval_ms ? used_dir_find_or_add(s, dir) : NULL;
-	if (!d)
+	if (!m || m->interval_ms || (entry && entry->is_mount_point))
 		return false;
-	used_polls_note_use(d);
-	if (dir_age_ms(d, &v) < INTERVAL_MS || !mount_answers(d->m) ||
-	    (!v.complete_ms && used_dir_lookups(d) < used_dir_names(d)))
+	d = sync_dir_find_or_add(s, dir);
+	sync_polls_note_use(d);
+	if (dir_age_ms(d, &v) < INTERVAL_MS ||
+	    (entry && freshness_age_ms(s->loader, entry) < INTERVAL_MS) ||
+	    !freshness_may_query(s->loader, m->id) ||
+	    outage_is_active(s->loader, m->id) ||
+	    persist_ops_hide_dir(tree(s), dir))
 		return false;
 	mount_earn(d->m);
-	/* One that the saved quarter has paid for is beyond the budget. */
-	if (d->state == DIR_CHECKING || d->state == DIR_QUEUED) {
-		if (!sync_budget_lasts(&d->m->budget, 0) ||
-		    used_dir_cost(d) > SYNC_BURST)
-			return used_check_has_waiters(d);
-	} else if (!sync_budget_lasts(&d->m->budget, used_dir_cost(d)) ||
-		   persist_ops_hide_dir(tree(s), dir) || !dir_pay(d)) {
-		return false;
-	}
-	if (!d->check)
-		used_check_start(d);
-	return d->check != NULL;
+	is_checking = dir_check_now(d);
+	return d->plan.lists ? is_checking : entry && entry_pay(d->m, entry);
 }
 
-uint64_t used_dirs_late_ms(const struct used_dirs *s, uint32_t *mount)
+void syncer_revalidate(struct syncer *s, const struct inode_view *entry,
+		       struct revalidation *w,
+		       void (*done)(struct revalidation *w))
 {
-	const struct map_slot *slot;
+	const struct sync_dir *d = map_get(&s->dirs, entry->parent);
+	struct inode_view dir;
+
+	if (d && d->is_awaited && d->plan.lists &&
+	    !freshness_is_stale(s->loader, entry) &&
+	    !namespace_get(tree(s), d->id, &dir))
+		freshness_revalidate_listing(s->loader, &dir, w, done);
+	else
+		freshness_revalidate(s->loader, entry, w, done);
+}
+
+uint64_t sync_polls_late_ms(const struct sync_mount *m)
+{
 	int64_t most = 0;
 
-	for (size_t at = 0; (slot = map_next(&s->mounts, &at));) {
-		const struct used_mount *m = slot->value;
-		const struct used_dir *d = mount_oldest_due(m);
-		const int64_t ms =
-			d ? since(m, d->due_ms) - (INTERVAL_MS - DUE_MS) : 0;
+	for (unsigned i = 0; i < CLASSES; i++) {
+		const struct sync_dir *d;
 
-		if (ms > most) {
-			most = ms;
-			*mount = m->id;
-		}
+		if (list_empty(&m->due[i]))
+			continue;
+		d = list_entry(m->due[i].next, struct sync_dir, link);
+		most = MAX(most,
+			   since(m, d->first_due_ms) - (INTERVAL_MS - DUE_MS));
 	}
 	return (uint64_t)most;
 }
