@@ -190,7 +190,10 @@ static void time_out(struct cluster_call *call)
 
 static void attempt(struct cluster_call *call);
 
-bool cluster_was_turned_away(const struct cluster_call *call)
+/* Whether a worker turned the previous attempt away.  One that reaches no
+ * master holds each attempt for seconds first, and so would always seem slow.
+ */
+static bool call_was_turned_away(const struct cluster_call *call)
 {
 	return call->how.target != CLUSTER_MASTER && call->heard &&
 	       call->err.code == -ESHUTDOWN;
@@ -223,7 +226,7 @@ static void on_limit(struct timer *t)
 	const bool connected = call->wait == CLUSTER_WAIT_ANSWER &&
 			       rpc_client_is_ready(call->pending.client);
 
-	if (!connected || cluster_was_turned_away(call))
+	if (!connected || call_was_turned_away(call))
 		leader_wait_update(call);
 	if (!is_late(call)) {
 		loop_timer_start(call->cluster->o.loop, t, limit_delay_ms(call),
@@ -233,7 +236,7 @@ static void on_limit(struct timer *t)
 	} else if (!connected) {
 		call->expired = true;
 		rpc_cancel(&call->pending);
-	} else if (!call->how.answer_ms && !cluster_was_turned_away(call)) {
+	} else if (!call->how.answer_ms && !call_was_turned_away(call)) {
 		leader_wait_stop(call);
 		call->deadline_ms = 0;
 	}

@@ -132,10 +132,6 @@ void cluster_record_hints(const struct cluster_call *call,
 
 /* The remaining functions are for cluster/ only. */
 
-/* Whether a worker turned the previous attempt away.  One that reaches no
- * master holds each attempt for seconds first, and so would always seem slow.
- */
-bool cluster_was_turned_away(const struct cluster_call *call);
 void cluster_cancel_all(struct cluster *c);
 /* The worker is unreachable: moves its calls to other workers where possible.
  */

@@ -45,7 +45,7 @@ void leader_wait_answered(struct cluster *c)
 	c->outage = (struct leader_outage){ 0 };
 }
 
-bool cluster_awaits_first_set(const struct cluster *c, uint64_t began_ms)
+bool cluster_awaits_leader(const struct cluster *c, uint64_t began_ms)
 {
 	return c->leaderless_ms &&
 	       leader_wait_now_ms(c) < least(began_ms + c->o.leader_wait_ms,

@@ -4,8 +4,9 @@
  * A call waits `wait_ms` for an unavailable server.  If the cluster has a
  * `leader_wait_ms`, that time starts again for as long as the call lacks only a
  * leader, up to `leader_wait_ms` in all.  That applies to a call to the leader,
- * and to one that needs the worker set or a ticket, or that a worker turns away
- * while there is no leader.  A wait for an unreachable worker is not extended.
+ * and to every call to a worker while there is no leader: it may need the
+ * worker set or a ticket, or the worker may have moved to an address that only
+ * a leader can report.
  */
 #pragma once
 
@@ -42,9 +43,9 @@ struct leader_wait {
 void cluster_hurry(struct cluster_call *call);
 /* No call waits longer than `wait_ms` from now on. */
 void cluster_hurry_all(struct cluster *c);
-/* Whether the same rule extends a wait for the first worker set, which began at
- * that time and is not a call. */
-bool cluster_awaits_first_set(const struct cluster *c, uint64_t began_ms);
+/* Whether the same rule extends a wait for any worker, which began at that time
+ * and is not a call. */
+bool cluster_awaits_leader(const struct cluster *c, uint64_t began_ms);
 
 /* The remaining functions are for call.c only. */
 

@@ -122,6 +122,7 @@
  * `unknown_mounts` lists cached files, and `file_mounts` in the reply has the
  * mount of each, or 0.  For `pool`, see WORKER_INFO.  `evicted_pins` has some
  * of the pinned files that were evicted for writes, while the cause lasts.
+ * `failed_dirs` has the paths behind NUMBER_DIRS_FAILED, as text for people.
  */
 #define HEARTBEAT_REQUEST(F)                   \
 	F(u32, worker)                         \
@@ -144,7 +145,8 @@
 	F(storage_fault_array, storage_faults) \
 	F(throttled_mount_array, throttled)    \
 	F(u32, pool)                           \
-	F(u64_array, evicted_pins)
+	F(u64_array, evicted_pins)             \
+	F(str, failed_dirs)
 /* `format` is the cluster's (wire/format.h), or 0 up to release 0.3.0. */
 #define HEARTBEAT_REPLY(F)      \
 	F(u64, epoch)           \

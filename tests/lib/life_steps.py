@@ -329,12 +329,13 @@ def cache_disks_are_full(life):
 @step(FAULTS, restarts=True)
 def a_cache_disk_vanishes(life):
     node = life.one(life.site.workers)
-    # The worker may add files meanwhile.
-    node.sh("until rm -rf /disk1/acached; do :; done")
+    node.sh("python3 -c 'import fcntl, os; "  # EXT4_IOC_SHUTDOWN
+            'fcntl.ioctl(os.open("/disk1", 0), 0x8004587d, bytes(4))\'')
     acached.wait_for("health names the disk",
                      lambda: "/disk1/acached" in life.site.health(), 30, 0.5)
     yield "out of service: /disk1/acached"
     node.kill_tree()
+    node.sh("umount /disk1; mount -o loop /disk /disk1")
     node.start()
 
 
@@ -349,9 +350,15 @@ def masters_and_workers_end_under_an_open_file(life):
         reading = concurrent.futures.ThreadPoolExecutor(1).submit(
             life_job.read_open, f)
         yield "no master (leads|answers)"
-        for node in nodes:
+        concurrent.futures.wait([reading], 33)  # A worker gets only 30 s.
+        for node in life.site.masters:
             node.start()
+        for node in life.site.workers:
+            node.start("--set=worker.listen=0.0.0.0:%d" % (WORKER_PORT + 100))
         assert reading.result(120) in life.teams.versions[key]
+    for node in life.site.workers:
+        node.stop()
+        node.start()
 
 
 # The short life of CI leaves these out.

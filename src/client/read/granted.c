@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -74,6 +75,30 @@ bool client_grant_may_have_failed(const struct client_grant *g)
 	return rv == -EOPNOTSUPP ? !page_cache_is_ready(g->fd, 0, 1) : rv != 0;
 }
 
+int client_grant_open_direct(const struct client_grant *g)
+{
+	char path[32];
+	int fd;
+
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", g->fd);
+	fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
+	return fd < 0 ? -errno : fd;
+}
+
+bool client_grant_has_failed(const struct client_grant *g)
+{
+	enum { SECTOR_MAX = 4096 };
+	_Alignas(SECTOR_MAX) char buf[SECTOR_MAX];
+	const int fd = client_grant_open_direct(g);
+	const bool failed =
+		pread(fd < 0 ? g->fd : fd, buf, sizeof(buf), 0) < 0 &&
+		errno != EINVAL && errno != ENOMEM;
+
+	if (fd >= 0)
+		close(fd);
+	return failed;
+}
+
 int client_grant_try_send(const struct client_grant *g, uint64_t len,
 			  uint64_t offset)
 {
@@ -86,6 +111,12 @@ int client_grant_try_send(const struct client_grant *g, uint64_t len,
 		return -EAGAIN;
 	client_grant_count(len);
 	return fd;
+}
+
+struct client_grant *client_grant_ref(struct client_grant *g)
+{
+	atomic_fetch_add(&g->refs, 1);
+	return g;
 }
 
 void client_grant_put(struct client_grant *g)

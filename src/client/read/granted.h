@@ -56,3 +56,16 @@ void client_grant_count(uint64_t len);
 bool client_grant_is_unreadable(const struct client_grant *g);
 /* Whether a read of the first page has failed, or is still under way. */
 bool client_grant_may_have_failed(const struct client_grant *g);
+
+/* Opens the file again with O_DIRECT.  Returns a descriptor or -errno. */
+int client_grant_open_direct(const struct client_grant *g);
+/* Whether the first page cannot be read from the disk.  It waits for that. */
+bool client_grant_has_failed(const struct client_grant *g);
+
+/* These two are for the client's loop, and for a caller with a reference. */
+/* Adds a reference, and returns `g`. */
+struct client_grant *client_grant_ref(struct client_grant *g);
+/* False once the worker is lost, or has recalled the file for any reason but
+ * space. */
+bool client_grant_is_trusted(const struct client *c,
+			     const struct client_grant *g);

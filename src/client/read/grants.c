@@ -156,10 +156,13 @@ struct client_grant *client_grant_share(struct client *c, uint64_t id)
 {
 	struct client_grant *g = map_get(&c->grants, id);
 
-	if (!g || g->doubted)
-		return NULL;
-	atomic_fetch_add(&g->refs, 1);
-	return g;
+	return g && !g->doubted ? client_grant_ref(g) : NULL;
+}
+
+bool client_grant_is_trusted(const struct client *c,
+			     const struct client_grant *g)
+{
+	return !g->doubted && map_get(&c->grants, g->id) == g;
 }
 
 /* Those of one worker; the rest stays. */

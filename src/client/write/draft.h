@@ -74,6 +74,7 @@ struct draft {
 	uint32_t excluded[DRAFT_EXCLUDED_MAX]; /* workers that have failed */
 	unsigned n_excluded, restarts;
 	uint64_t workerless_ms; /* when the wait for any worker began, or 0 */
+	bool hurried;           /* That wait is not extended for a leader. */
 	bool moving; /* away from a stopping worker; see draft_move() */
 	uint64_t move_awaited_ms; /* since when an operation has waited, or 0 */
 	uint64_t unmovable;       /* a draft whose copy took too long */

@@ -395,13 +395,16 @@ static void wait_for_workers(struct draft *d)
 	struct cluster *c = &d->client->cluster;
 	const uint64_t now_ms = loop_now_ms(d->client->loop) + 1;
 
-	if (!d->workerless_ms)
+	if (!d->workerless_ms) {
 		d->workerless_ms = now_ms;
+		d->hurried = false;
+	}
 	if (c->stopped) {
 		draft_fail(d, err_set(&d->err, -ECANCELED,
 				      "the client was closed"));
 	} else if (now_ms - d->workerless_ms >= c->o.wait_ms &&
-		   !cluster_awaits_first_set(c, d->workerless_ms)) {
+		   (d->hurried ||
+		    !cluster_awaits_leader(c, d->workerless_ms))) {
 		draft_fail(d, err_set(&d->err, -ETIMEDOUT,
 				      "waited %" PRIu64
 				      " ms for a worker to accept the "

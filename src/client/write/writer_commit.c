@@ -439,6 +439,7 @@ void writer_hurry(struct writer *w)
 {
 	const struct list *calls = &w->draft.calls;
 
+	w->draft.hurried = true;
 	cluster_hurry(&w->call);
 	for (struct list *l = calls->next; l != calls; l = l->next)
 		cluster_hurry(&list_entry(l, struct draft_call, link)->call);

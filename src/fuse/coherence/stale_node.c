@@ -98,7 +98,8 @@ bool stale_replace_node(fuse_req_t req, fuse_ino_t node)
 	if (!nodes->table || !view_known(view, view_id(view, node), &a))
 		return false;
 	bound = nodes_of_file(nodes, attr_ino(&a));
-	if (bound && (bound->s.id != node || bound->write_handle))
+	if (bound &&
+	    (bound->s.id != node || bound->write_handle || bound->s.memory))
 		return stale_refuse(req, node);
 	fresh = nodes_add(nodes, 0, &a);
 	if (!fresh)

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
+#include "client/read/granted.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/direct_io.h"
@@ -35,6 +36,16 @@ struct pending_open {
  * The kernel has queued the answer already, so it needs no interruption. */
 struct probing_open {
 	struct list link;
+	fuse_req_t req;
+	struct fuse_file_info fi;
+	fuse_ino_t node;
+	uint64_t unique;
+};
+
+/* An OPEN that waits to learn whether the node's backing file is readable. */
+struct suspect_open {
+	struct task task;
+	struct client_grant *grant;
 	fuse_req_t req;
 	struct fuse_file_info fi;
 	fuse_ino_t node;
@@ -276,41 +287,21 @@ static void open_for_pager(fuse_req_t req, fuse_ino_t node, uint64_t unique)
 		fuse_reply_err(req, EBUSY);
 }
 
-void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+static bool open_is_known(const struct fs_reads *reads, fuse_ino_t ino,
+			  struct attr *a)
+{
+	return view_known_node(reads->view, ino, a) &&
+	       open_is_known_to_be_allowed(reads, view_id(reads->view, ino));
+}
+
+static void open_begin(fuse_req_t req, fuse_ino_t ino,
+		       const struct fuse_file_info *fi, uint64_t unique,
+		       bool known)
 {
 	struct fs_reads *reads = reads_of(req);
-	bool resent;
-	const uint64_t unique = session_unique(req, &resent);
 	const uint64_t id = view_id(reads->view, ino);
 	struct pending_open *o;
-	struct attr a;
-	const bool known = view_known_node(reads->view, ino, &a) &&
-			   open_is_known_to_be_allowed(reads, id);
 
-	/* The kernel never received the previous process's file handle. */
-	if (resent)
-		passthrough_release(
-			&reads->passthrough, ino,
-			open_files_inherited(&reads->view->open, unique));
-	if ((fi->flags & O_ACCMODE) != O_RDONLY) {
-		fuse_reply_err(req, EROFS);
-		return;
-	}
-	client_keep_ticket(reads->env->client, id,
-			   known && a.id == id ? a.ticket : 0);
-	if (client_is_revoked(reads->env->client)) {
-		fuse_reply_err(req, EACCES);
-		return;
-	}
-	if (pager_is_helper(reads->pager, req, fi->flags)) {
-		open_for_pager(req, ino, unique);
-		return;
-	}
-	if (passthrough_has_failed(&reads->passthrough, ino) &&
-	    stale_replace_node(req, ino)) {
-		fuse_reply_err(req, ESTALE);
-		return;
-	}
 	prefetch_opened(reads->prefetch, id);
 	across_note_open(reads->across, id, (uint64_t)fuse_req_ctx(req)->pid);
 	if (known && client_grant_open(reads->env->client, id)) {
@@ -342,6 +333,72 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 			   client_getattr(id, 0), on_attr);
 	else
 		open_at_worker(o);
+}
+
+/* On a pool's thread. */
+static ssize_t suspect_open_read(struct task *t)
+{
+	return client_grant_has_failed(
+		container_of(t, struct suspect_open, task)->grant);
+}
+
+static void on_suspect_read(struct task *t)
+{
+	struct suspect_open *s = container_of(t, struct suspect_open, task);
+	struct attr a;
+
+	client_grant_put(s->grant);
+	if (t->status && stale_replace_node(s->req, s->node))
+		fuse_reply_err(s->req, ESTALE);
+	else
+		open_begin(s->req, s->node, &s->fi, s->unique,
+			   open_is_known(reads_of(s->req), s->node, &a));
+	free(s);
+}
+
+void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+	struct fs_reads *reads = reads_of(req);
+	bool resent;
+	const uint64_t unique = session_unique(req, &resent);
+	const uint64_t id = view_id(reads->view, ino);
+	struct client_grant *suspect;
+	struct suspect_open *s;
+	struct attr a;
+	const bool known = open_is_known(reads, ino, &a);
+
+	/* The kernel never received the previous process's file handle. */
+	if (resent)
+		passthrough_release(
+			&reads->passthrough, ino,
+			open_files_inherited(&reads->view->open, unique));
+	if ((fi->flags & O_ACCMODE) != O_RDONLY) {
+		fuse_reply_err(req, EROFS);
+		return;
+	}
+	client_keep_ticket(reads->env->client, id,
+			   known && a.id == id ? a.ticket : 0);
+	if (client_is_revoked(reads->env->client)) {
+		fuse_reply_err(req, EACCES);
+		return;
+	}
+	if (pager_is_helper(reads->pager, req, fi->flags)) {
+		open_for_pager(req, ino, unique);
+		return;
+	}
+	suspect = passthrough_get_suspect(&reads->passthrough, ino);
+	if (!suspect) {
+		open_begin(req, ino, fi, unique, known);
+		return;
+	}
+	s = mem_alloc(sizeof(*s));
+	*s = (struct suspect_open){ .grant = suspect,
+				    .req = req,
+				    .fi = *fi,
+				    .node = ino,
+				    .unique = unique };
+	workpool_submit(reads->env->disk, reads->env->loop, &s->task,
+			suspect_open_read, on_suspect_read);
 }
 
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)

@@ -6,9 +6,7 @@
 #include "fuse/read/passthrough.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/fuse.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -169,11 +167,8 @@ static enum metric back_by(struct passthrough *p,
  * open with EIO if the cache's file system refuses them. */
 static bool grant_allows_direct(const struct client_grant *g)
 {
-	char path[32];
-	int fd;
+	const int fd = client_grant_open_direct(g);
 
-	snprintf(path, sizeof(path), "/proc/self/fd/%d", g->fd);
-	fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	if (fd >= 0)
 		close(fd);
 	return fd >= 0;
@@ -188,12 +183,16 @@ static bool grant_seems_to_fail(const struct client_grant *g,
 		client_grant_may_have_failed(g));
 }
 
-bool passthrough_has_failed(const struct passthrough *p, uint64_t id)
+struct client_grant *passthrough_get_suspect(const struct passthrough *p,
+					     uint64_t id)
 {
-	const struct client_grant *g = map_get(&p->held, id);
+	struct client_grant *g = map_get(&p->held, id);
 
-	return g && (client_grant_is_unreadable(g) ||
-		     (g->doubted && client_grant_may_have_failed(g)));
+	if (!g || (client_grant_is_trusted(p->client, g) &&
+		   !client_grant_is_unreadable(g) &&
+		   !client_grant_may_have_failed(g)))
+		return NULL;
+	return client_grant_ref(g);
 }
 
 /* Whether this open uses passthrough.  On entry *b is the backing file of the

@@ -51,9 +51,11 @@ void passthrough_init(struct passthrough *p);
 /* Whether a granted file of that length will probably get passthrough. */
 bool passthrough_is_likely(const struct passthrough *p, uint64_t length);
 
-/* Whether the node is open with a backing file whose disk has failed.  Further
- * opens then need another node. */
-bool passthrough_has_failed(const struct passthrough *p, uint64_t id);
+/* Returns a reference to the grant of the node's backing file, if its disk may
+ * have failed; otherwise NULL.  If it has, further opens need another node,
+ * since the kernel would map that file for them. */
+struct client_grant *passthrough_get_suspect(const struct passthrough *p,
+					     uint64_t id);
 
 /* An OPEN that is to be answered. */
 struct passthrough_open {

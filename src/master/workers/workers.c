@@ -502,23 +502,6 @@ static uint64_t due_weight(const struct known_worker *k)
 	return 1;
 }
 
-static void take_failed_dirs(struct known_worker *k,
-			     const schema_named_number_array *numbers)
-{
-	const size_t prefix = sizeof(NUMBER_DIRS_FAILED ":") - 1;
-
-	k->dirs_failed = number_named(numbers, NUMBER_DIRS_FAILED, 0);
-	k->failed_dirs[0] = '\0';
-	for (size_t i = 0; k->dirs_failed && i < numbers->n; i++) {
-		const schema_str name = numbers->at[i].name;
-
-		if (name.len > prefix &&
-		    !memcmp(name.ptr, NUMBER_DIRS_FAILED ":", prefix))
-			snprintf(k->failed_dirs, sizeof(k->failed_dirs), "%.*s",
-				 (int)(name.len - prefix), name.ptr + prefix);
-	}
-}
-
 static void take_storage_faults(struct known_worker *k,
 				schema_storage_fault_array faults)
 {
@@ -559,7 +542,10 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	k->draft_bytes = number_named(&req->numbers, NUMBER_DRAFT_BYTES, 0);
 	k->draft_free =
 		number_named(&req->numbers, NUMBER_DRAFT_FREE, req->capacity);
-	take_failed_dirs(k, &req->numbers);
+	k->dirs_failed = number_named(&req->numbers, NUMBER_DIRS_FAILED, 0);
+	snprintf(k->failed_dirs, sizeof(k->failed_dirs), "%.*s",
+		 (int)req->failed_dirs.len,
+		 req->failed_dirs.len ? req->failed_dirs.ptr : "");
 	k->has_local_replicas =
 		number_named(&req->numbers, NUMBER_LOCAL_REPLICAS, 0);
 	k->hands_over = number_named(&req->numbers, NUMBER_HANDOVER, 0);

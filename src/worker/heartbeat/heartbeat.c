@@ -113,17 +113,10 @@ static void heartbeat_leave_end(struct heartbeat *hb)
 		left(hb->o.owner);
 }
 
-struct heartbeat_numbers {
-	struct named_number at[7];
-	char dirs[256]; /* the name that lists the failed directories */
-};
-
 static schema_named_number_array heartbeat_numbers(
 	struct heartbeat *hb, const struct store_totals *totals,
-	struct heartbeat_numbers *room)
+	struct named_number out[6])
 {
-	const size_t prefix = sizeof(NUMBER_DIRS_FAILED ":") - 1;
-	struct named_number *out = room->at;
 	struct store_draft_totals t;
 	size_t n = 3;
 
@@ -135,12 +128,6 @@ static schema_named_number_array heartbeat_numbers(
 	out[2] = (struct named_number){ str_of(NUMBER_DIRS_FAILED),
 					totals->dirs_failed +
 						totals->dirs_starved };
-	if (out[2].value) {
-		memcpy(room->dirs, NUMBER_DIRS_FAILED ":", prefix);
-		store_name_failed_dirs(hb->store, room->dirs + prefix,
-				       sizeof(room->dirs) - prefix);
-		out[n++] = (struct named_number){ str_of(room->dirs), 1 };
-	}
 	if (totals->withheld)
 		out[n++] = (struct named_number){ str_of(NUMBER_WITHHELD),
 						  totals->withheld };
@@ -158,7 +145,8 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct report_target *master = hb->targets.leader;
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
-	struct heartbeat_numbers numbers;
+	struct named_number numbers[6];
+	char failed_dirs[256];
 	uint64_t pins[STORE_EVICTED_PINS];
 	struct storage_fault faults[STORAGE_FAULTS_MAX];
 	struct throttled_mount throttled[STORAGE_FAULTS_MAX];
@@ -180,7 +168,9 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.capacity = t.capacity;
 	req.used = t.used;
 	req.tiers = tiers_infos(&t, tiers);
-	req.numbers = heartbeat_numbers(hb, &t, &numbers);
+	req.numbers = heartbeat_numbers(hb, &t, numbers);
+	store_name_failed_dirs(hb->store, failed_dirs, sizeof(failed_dirs));
+	req.failed_dirs = str_of(failed_dirs);
 	req.life = hb->life;
 	req.pool = hb->env->pool;
 	req.leaving = hb->leaving;

@@ -5,6 +5,7 @@ import contextlib
 import glob
 import mmap
 import os
+import time
 
 import data
 import kernels
@@ -116,7 +117,21 @@ def test_data_enters_memory_when_it_is_read_again(any_kernel, cache):
                 stack.enter_context(mmap.mmap(
                     f.fileno(), 0, mmap.MAP_SHARED | MAP_LOCKED,
                     mmap.PROT_READ))
-        assert cache.epoch() == 0
+        assert cache.epoch() < SIZE  # Each check of the disk reads a page.
+
+
+def test_a_slow_disk_stays_in_service(cache, cluster, disk):
+    disk.delay(FOREVER)
+    try:
+        acached.wait_for("a check reaches the disk",
+                         lambda: disk.counters().reads)
+        time.sleep(5)
+        assert cluster.report()["health"]["verdict"] == "healthy"
+    finally:
+        disk.delay(0)
+    cache.bucket.proxy.reset()
+    cache.epoch()
+    assert cache.bucket.proxy.gets() == 0
 
 
 def test_each_reader_has_a_read_in_flight(cache):

@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from acached import wait_for
+from acached import NamedHost, wait_for
 
 USUAL_S = 30  # the wait that all other calls keep
 
@@ -32,6 +32,10 @@ except OSError as e:
     print(e.errno, flush=True)
     raise
 """
+
+
+class OtherHost(NamedHost):
+    address = "127.0.0.1"
 
 
 class Site:
@@ -164,6 +168,39 @@ def test_only_ordinary_calls_outlast_the_usual_wait(cluster):
     for name in "/closed", "/warned", "/finished":
         assert cluster.fs("cat", name).stdout == "saved"
     assert "the masters have a leader again" in node.started.tail(100000)
+
+
+def test_open_files_wait_for_a_worker_that_has_moved(cluster):
+    """Only a leader can report the worker's new port."""
+    site = Site(cluster)
+    cluster.fs("updateMount", "--write-type", "must_cache", "/")
+    node = site.mountpoint("a")
+    pathlib.Path(node.at("unpersisted")).write_text("unpersisted")
+    read = "fd = os.open(top + '/%s', os.O_RDONLY | os.O_DIRECT)"
+    write = "fd = os.open(top + '/%s', os.O_CREAT | os.O_WRONLY)"
+    remote = cluster.fuse_node("b", "-o", "writable", host=OtherHost("b"))
+    readers = {name: prepare(remote.mountpoint, read % name,
+                             "print(len(os.read(fd, 99)), flush=True)")
+               for name in ("open", "unpersisted")}
+    saver, warned = (prepare(remote.mountpoint, write % name,
+                             "os.write(fd, b'saved'); os.fsync(fd)")
+                     for name in ("saved", "warned"))
+    site.master.kill()
+    site.worker.kill()
+    site.worker.restart(wait=False)
+    try:
+        for p in *readers.values(), saver, warned:
+            p.stdin.write(b"\n")
+        time.sleep(USUAL_S + 3)
+        assert all(p.poll() is None for p in (*readers.values(), saver, warned))
+        warned.terminate()
+        assert outcome(warned) == errno.ETIMEDOUT
+    finally:
+        site.master.restart()
+    for name, p in readers.items():
+        assert outcome(p) == len(name)
+    assert saver.wait(60) == 0 and warned.wait(60) == 1
+    assert cluster.fs("cat", "/saved").stdout == "saved"
 
 
 def test_a_key_sets_the_wait(cluster):

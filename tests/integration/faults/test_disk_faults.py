@@ -153,12 +153,16 @@ def test_a_dump_shows_what_is_only_on_disk_too(cluster, workdir):
 FILES = {"f%d" % i: noise(300000, i) for i in range(6)}
 
 
+class OtherHost(acached.NamedHost):
+    address = "127.0.0.1"
+
+
 class CacheDisk:
     """An ext4 on a loop device."""
 
     def __init__(self, where):
         self.where, self.cache = where, where + "/cache"
-        self.sh('mkdir "$1"; truncate -s 64M "$1.img"; mkfs.ext4 -q "$1.img"; '
+        self.sh('mkdir "$1"; truncate -s 512M "$1.img"; mkfs.ext4 -q "$1.img"; '
                 'mount -o loop,errors=continue "$1.img" "$1"')
 
     def sh(self, script):
@@ -194,6 +198,8 @@ def cache_disk(workdir, cluster):
     os.makedirs(cluster.storage)
     for name, content in FILES.items():
         put(os.path.join(cluster.storage, name), content)
+        # A file that has just changed gets no passthrough.
+        os.utime(os.path.join(cluster.storage, name), (1e9, 1e9))
     disk = CacheDisk(os.path.join(workdir, "disk"))
     try:
         yield disk
@@ -213,6 +219,18 @@ def start_with_grants(cluster, disk, *more):
     cluster.wait_idle()
     read_files(cluster.mountpoint)
     disk.forget_pages()
+
+
+def open_passed(cluster):
+    """Opens f0 with passthrough, if the kernel has that; or returns None."""
+    def count():
+        (of,) = cluster.admin_json("metrics", "--target", "fuse").values()
+        return sum(of.get('acached_fuse_passthrough_total{outcome="%s"}' % o, 0)
+                   for o in ("used", "no_kernel"))
+
+    before = count()
+    f = open(cluster.at("f0"), "rb")
+    return f if count() > before else f.close()
 
 
 def wait_named(cluster, disk):
@@ -249,22 +267,106 @@ def test_the_next_open_avoids_a_failed_disk(cluster, cache_disk, fault):
         assert get(cluster.at(name)) == FILES[name]
 
 
+@pytest.mark.parametrize("fault", ["shut_down", "fail_reads"])
+@pytest.mark.parametrize("in_memory", [False, True])
+def test_other_hosts_see_no_error(cluster, cache_disk, fault, in_memory):
+    cluster.master_node()
+    cluster.worker_node("w", "--set", "worker.dirs=%s=30M" % cache_disk.cache)
+    cluster.wait_workers(1)
+    cluster.fs("mount", "/", "file://" + cluster.storage)
+    cluster.fs("load", "/")
+    node = cluster.fuse_node("f", host=OtherHost("other"))
+    if not in_memory:
+        cache_disk.forget_pages()
+    getattr(cache_disk, fault)()
+    read_files(node.at())
+
+
+@pytest.mark.parametrize("fault", ["shut_down", "fail_reads"])
 @pytest.mark.parametrize("options", ["ro", "writable"])
 def test_an_open_file_of_a_failed_disk_can_be_opened_again(
-        cluster, cache_disk, options):
+        cluster, cache_disk, options, fault):
     start_with_grants(cluster, cache_disk, "-o", options)
-    with open(cluster.at("f0"), "rb") as first:
+    with acached.wait_for("passthrough", lambda: open_passed(cluster)) as first:
         inode = os.fstat(first.fileno()).st_ino
-        cache_disk.shut_down()
+        getattr(cache_disk, fault)()
+        if fault == "fail_reads":  # Nothing shows it before a read.
+            wait_named(cluster, cache_disk)
         with open(cluster.at("f0"), "rb") as f, \
                 mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as m:
-            assert f.read() == m[:] == FILES["f0"]
+            # A write gives EFAULT where an access would give SIGBUS.
+            put(cluster.dir + "/mapped", m)
+            assert f.read() == get(cluster.dir + "/mapped") == FILES["f0"]
             assert os.fstat(f.fileno()).st_ino == inode
     read_files(cluster.mountpoint)
 
 
+def test_the_other_disk_takes_over(cluster, cache_disk):
+    other = cluster.dir + "/other"
+    cluster.start("--ufs", "file://" + cluster.storage, "-o", "writable",
+                  "--set", "worker.dirs=%s=30M,%s=30M" % (cache_disk.cache,
+                                                          other))
+    read_files(cluster.mountpoint)
+    cache_disk.shut_down()
+    wait_named(cluster, cache_disk)
+    health = cluster.report()["health"]
+    assert health["verdict"] == "degraded" and other not in json.dumps(health)
+    cluster.fs("load", "/")
+    for name, content in FILES.items():
+        put(cluster.at("new-" + name), content)
+    cluster.fs("persist", "/")
+    for name, content in FILES.items():
+        assert get(cluster.storage + "/new-" + name) == content
+        os.unlink(os.path.join(cluster.storage, name))
+    read_files(cluster.mountpoint)
+
+
+def test_a_repaired_disk_still_has_its_unpersisted_files(cluster, cache_disk):
+    cluster.master_node("--set", "replication.durable=1")
+    worker = cluster.worker_node("w", "--set",
+                                 "worker.dirs=%s=30M" % cache_disk.cache)
+    cluster.wait_workers(1)
+    cluster.fs("mount", "--writable", "--write-type", "must_cache", "/",
+               "file://" + cluster.storage)
+    node = cluster.fuse_node("f", "-o", "writable")
+    put(node.at("saved"), FILES["f0"])
+    cache_disk.shut_down()
+    wait_named(cluster, cache_disk)
+    with pytest.raises(OSError):
+        put(node.at("refused"), b"x")
+    read_files(node.at())
+    acached.wait_for("the loss is reported", lambda: "files_lost" in
+                     json.dumps(cluster.report()["health"]), 60)
+    worker.kill()
+    cache_disk.sh('umount "$1"; mount -o loop "$1.img" "$1"')
+    worker.restart()
+    acached.wait_for("health", lambda: cluster.report()["health"]["verdict"]
+                     == "healthy", 60)
+    acached.forget_pages(node.at(), ["saved"])
+    assert get(node.at("saved")) == FILES["f0"]
+
+
+@pytest.mark.parametrize("fault", ["shut_down", "fail_reads"])
+def test_a_job_outlives_its_cache_disk(cluster, cache_disk, fault):
+    """Its journal is on another disk."""
+    compare = "diff -r data %s" % cluster.storage
+    task = subprocess.Popen(
+        [os.path.abspath(cluster.program), "run", "--read-only", "--cache-dir",
+         "cache", "--set", "worker.dirs=%s=30M" % cache_disk.cache,
+         "--ufs", cluster.storage, "./data", "--", "sh", "-ec",
+         f"$0 fs load data >&2; {compare}; echo; read x; "
+         f"{compare} >&2 || {compare}", os.path.abspath(cluster.program)],
+        cwd=cluster.dir, env=cluster.env(HOME=cluster.dir), text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    assert task.stdout.readline() == "\n", task.communicate()[1]
+    cache_disk.forget_pages()
+    getattr(cache_disk, fault)()
+    errors = task.communicate("\n", timeout=120)[1]
+    assert task.returncode == 0 and "disk has failed" in errors, errors
+
+
 def test_unpersisted_files_leave_a_failed_disk(cluster, cache_disk):
-    """The other worker has the second replica.  All readers are remote."""
+    """The other worker has the second replica."""
     cluster.master_node("--set", "replication.durable=2")
     cluster.worker_node("w0", "--set", "worker.dirs=%s=30M" % cache_disk.cache)
     other = cluster.worker_node("w1")

@@ -188,6 +188,15 @@ def test_closed_ports_are_named(site):
     life.check()
 
 
+@pytest.mark.full
+@pytest.mark.failover
+@pytest.mark.timeout(600)
+def test_a_disk_fails_and_workers_move(site):
+    life = Life(site, 1)
+    life.take(steps.a_cache_disk_vanishes)
+    life.take(steps.masters_and_workers_end_under_an_open_file)
+
+
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 @pytest.mark.failover

@@ -283,6 +283,38 @@ static void without_a_worker_a_commit_fails_and_can_be_made_later(
 	commit_model(&a);
 }
 
+/* The client has a worker set, which is empty. */
+static void lose_the_leader_without_a_worker(void)
+{
+	f.n_workers = 0;
+	a.client->cluster.o.leader_wait_ms = 900000;
+	open_file(&a, true);
+	append(&a, 10);
+	start(&a, WRITER_COMMIT, 0, 0, NULL);
+	sim_run(f.loop, 1000);
+	fake_process_stop(&f.master);
+	sim_run(f.loop, 100000);
+	assert_false(a.done);
+}
+
+static void a_commit_waits_for_a_leader_that_has_a_worker(
+	void **state ATTR_UNUSED)
+{
+	lose_the_leader_without_a_worker();
+	f.n_workers = 1;
+	fake_process_start(&f.master);
+	assert_int_equal(finish(&a), 0);
+}
+
+static void that_wait_can_be_hurried(void **state ATTR_UNUSED)
+{
+	lose_the_leader_without_a_worker();
+	writer_hurry(a.writer);
+	sim_run(f.loop, 1000);
+	assert_true(a.done);
+	assert_int_equal(a.result, -ETIMEDOUT);
+}
+
 static void limits_are_refused_at_once(void **state ATTR_UNUSED)
 {
 	f.plan.quota = 100;
@@ -972,6 +1004,8 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(sequential_writes_are_sent_in_whole_pages),
 	  TEST_WITH(an_empty_file_needs_no_worker),
 	  TEST_WITH(without_a_worker_a_commit_fails_and_can_be_made_later),
+	  TEST_WITH(a_commit_waits_for_a_leader_that_has_a_worker),
+	  TEST_WITH(that_wait_can_be_hurried),
 	  TEST_WITH(limits_are_refused_at_once),
 	  TEST_WITH(a_full_worker_loses_no_accepted_data),
 	  TEST_WITH(a_short_file_goes_to_another_worker),

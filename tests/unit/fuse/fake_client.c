@@ -554,6 +554,12 @@ struct client_grant *client_grant_share(struct client *c, uint64_t id)
 	return client_grant_get(c, id);
 }
 
+bool client_grant_is_trusted(const struct client *c ATTR_UNUSED,
+			     const struct client_grant *g ATTR_UNUSED)
+{
+	return true;
+}
+
 bool client_grant_ask(struct client *c ATTR_UNUSED,
 		      struct client_grant_ask *ask ATTR_UNUSED)
 {
