@@ -472,8 +472,9 @@ const struct cli_command cli_fs_commands[] = {
 	  cli_no_flags, 1, 1, cmd_explain },
 	{ "fs", "free", "PATH...", "drop the cached data of files",
 	  "Directories are freed recursively. The files remain in the "
-	  "namespace, and the storage is not changed. Unpersisted data is "
-	  "never dropped. Pinned files require --force.",
+	  "namespace, and the storage is not changed. Pinned files require "
+	  "--force. Unpersisted data is never dropped, and a worker that is "
+	  "not live keeps its files. The command warns of both, but succeeds.",
 	  EXIT_PATHS, free_flags, 1, INT_MAX, cmd_free },
 	{ "fs", "getCapacityBytes", "", "print the total capacity of the cache",
 	  "Prints the sum of the capacities of all live workers, in bytes.",

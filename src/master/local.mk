@@ -243,6 +243,7 @@ libmaster_a_SOURCES += %D%/serve/serve_find_object.c
 libmaster_a_SOURCES += %D%/serve/serve_fsck.c
 libmaster_a_SOURCES += %D%/serve/serve_gateway.c
 libmaster_a_SOURCES += %D%/serve/serve_guess.c
+libmaster_a_SOURCES += %D%/serve/serve_free.c
 libmaster_a_SOURCES += %D%/serve/serve_job.c
 libmaster_a_SOURCES += %D%/serve/serve_keys.c
 libmaster_a_SOURCES += %D%/serve/serve_lock.c

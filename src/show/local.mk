@@ -4,6 +4,7 @@ libshow_a_SOURCES += %D%/acl_spec.c %D%/acl_spec.h
 libshow_a_SOURCES += %D%/cluster.c %D%/cluster.h
 libshow_a_SOURCES += %D%/counts.c %D%/counts.h
 libshow_a_SOURCES += %D%/entry.c %D%/entry.h
+libshow_a_SOURCES += %D%/freed.c %D%/freed.h
 libshow_a_SOURCES += %D%/health.c %D%/health.h
 libshow_a_SOURCES += %D%/mount_reads.c %D%/mount_reads.h
 libshow_a_SOURCES += %D%/json.c %D%/json.h

@@ -109,11 +109,22 @@
 	F(u64, gone)       \
 	F(str, warning)
 
-/* Drops the cached data at and below a path.  Fails with -EBUSY if any of it is
- * pinned, unless `force` is set. */
+/*
+ * Drops the cached data at and below a path.  Fails with -EBUSY if any of it is
+ * pinned, unless `force` is set; that message ends with FREE_FORCE_ADVICE.
+ *
+ * Unpersisted files stay, and so do the files on workers that are not live.
+ * `absent_workers` are those that have, or may have, such files, and
+ * `absent_files` counts the files that they have reported.
+ */
+#define FREE_FORCE_ADVICE "free it with -f"
 #define FREE_REQUEST(F) \
 	F(bytes, path)  \
 	F(bool, force)
-#define FREE_REPLY(F) \
-	F(u64, files) \
-	F(u64, bytes)
+#define FREE_REPLY(F)             \
+	F(u64, files)             \
+	F(u64, bytes)             \
+	F(u64, unpersisted_files) \
+	F(u64, unpersisted_bytes) \
+	F(u64, absent_files)      \
+	F(u32_array, absent_workers)

@@ -10,6 +10,7 @@
 #include "cli/commands.h"
 #include "cli/jobs.h"
 #include "cli/text.h"
+#include "show/freed.h"
 
 int cmd_load_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
@@ -60,23 +61,69 @@ struct freed {
 	const char *path;
 };
 
+static void free_warn_unpersisted(const struct freed *f,
+				  const struct free_reply *r)
+{
+	char bytes[32];
+
+	text_size(bytes, sizeof(bytes), r->unpersisted_bytes);
+	cli_warn(f->cli,
+		 "%s: not freed: %" PRIu64 " unpersisted file%s, %s; run "
+		 "`acached fs persist`, and free the path again",
+		 TEXT_PATH(f->path), r->unpersisted_files,
+		 r->unpersisted_files == 1 ? "" : "s", bytes);
+}
+
+static void free_warn_absent(const struct freed *f, const struct free_reply *r)
+{
+	const size_t n = r->absent_workers.n;
+	char files[32] = "any files", ids[12 * FREED_WORKERS_NAMED + 32] = "";
+	int len = 0;
+
+	if (r->absent_files)
+		snprintf(files, sizeof(files), "%" PRIu64 " file%s",
+			 r->absent_files, r->absent_files == 1 ? "" : "s");
+	for (size_t i = 0; i < n && i < FREED_WORKERS_NAMED; i++)
+		len += snprintf(ids + len, sizeof(ids) - (size_t)len,
+				"%s%" PRIu32, i ? ", " : "",
+				r->absent_workers.at[i]);
+	if (n > FREED_WORKERS_NAMED)
+		snprintf(ids + len, sizeof(ids) - (size_t)len, " and %zu more",
+			 n - FREED_WORKERS_NAMED);
+	cli_warn(f->cli,
+		 "%s: not freed: %s on stopped or lost worker%s %s; free the "
+		 "path again when %s back",
+		 TEXT_PATH(f->path), files, n == 1 ? "" : "s", ids,
+		 n == 1 ? "it is" : "they are");
+}
+
+/* Files that stay are no failure.  Scripts rely on the exit status and on the
+ * line that is printed. */
 static int on_freed(void *arg, const void *reply)
 {
 	const struct free_reply *r = reply;
 	const struct freed *f = arg;
 	char bytes[32];
+	json_t *item;
 
 	if (f->cli->json) {
-		cli_print_item(f->cli,
-			       json_pack("{s:o, s:I, s:I}", "path",
-					 text_json(f->path, strlen(f->path)),
-					 "files", (json_int_t)r->files, "bytes",
-					 (json_int_t)r->bytes));
+		item = json_pack("{s:o}", "path",
+				 text_json(f->path, strlen(f->path)));
+		json_object_update_new(item, freed_json(r));
+		cli_print_item(f->cli, item);
 		return 0;
 	}
 	text_size(bytes, sizeof(bytes), r->bytes);
-	fprintf(f->cli->out, "%s was freed: %llu files, %s\n",
-		TEXT_PATH(f->path), (unsigned long long)r->files, bytes);
+	fprintf(f->cli->out, "%s was freed: %llu files, %s%s\n",
+		TEXT_PATH(f->path), (unsigned long long)r->files, bytes,
+		r->unpersisted_files || r->absent_workers.n
+			? " (incomplete: see the warnings)"
+			: "");
+	fflush(f->cli->out);
+	if (r->unpersisted_files)
+		free_warn_unpersisted(f, r);
+	if (r->absent_workers.n)
+		free_warn_absent(f, r);
 	return 0;
 }
 

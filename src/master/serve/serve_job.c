@@ -1,5 +1,4 @@
-/* Answers the calls about jobs (master/jobs/), and `free`, which has workers
- * drop what they have cached below a path. */
+/* Answers the calls about jobs (master/jobs/). */
 
 #include <errno.h>
 #include <inttypes.h>
@@ -8,13 +7,9 @@
 
 #include "base/mem.h"
 #include "core/namespace/cluster/job_list.h"
-#include "core/namespace/policy/rules.h"
 #include "master/jobs/admission.h"
 #include "master/jobs/job_owner.h"
 #include "master/serve/serve.h"
-#include "master/workers/drop.h"
-
-#define PIN_PATH 4100
 
 static struct namespace *tree(const struct term *t)
 {
@@ -336,69 +331,4 @@ void serve_cancel_job(void *role, struct rpc_call *call, const void *request)
 	op->call = call;
 	jobs_cancel(&t->jobs, req->id, &req->origin, &op->journal,
 		    on_cancelled);
-}
-
-/* free: what is known to be held below a path is dropped. */
-
-struct free_op {
-	struct term *term;
-	struct rpc_call *call;
-	bool force; /* what is pinned too */
-	struct resolve resolve;
-	struct drop_below drop;
-};
-
-static void on_freed(struct drop_below *d)
-{
-	struct free_op *op = container_of(d, struct free_op, drop);
-	const struct free_reply reply = { d->files, d->bytes };
-
-	if (d->code)
-		rpc_fail_err(op->call, d->code, &d->err);
-	else
-		rpc_reply(op->call, &reply);
-	free(op);
-}
-
-static void on_free_resolved(struct resolve *r, int code, const struct err *err)
-{
-	struct free_op *op = container_of(r, struct free_op, resolve);
-	char pinned[PIN_PATH];
-
-	if (code) {
-		rpc_fail_err(op->call, code, err);
-		free(op);
-		return;
-	}
-	if (!op->force && namespace_has_pin(tree(op->term), r->at.id, pinned,
-					    sizeof(pinned))) {
-		rpc_fail(op->call, -EBUSY,
-			 "%s is pinned: unpin it first, or free it with -f",
-			 pinned);
-		free(op);
-		return;
-	}
-	op->drop = (struct drop_below){
-		.loop = op->term->o.loop,
-		.workers = &op->term->workers,
-		.retry_unreachable = true,
-		.done = on_freed,
-	};
-	preloader_note_freed(&op->term->preloader, r->at.id);
-	drop_below_start(&op->drop, r->at.id);
-}
-
-void serve_free(void *role, struct rpc_call *call, const void *request)
-{
-	const struct free_request *req = request;
-	struct free_op *op;
-
-	if (wait_for_reports(role, call, request, serve_free))
-		return;
-	op = mem_alloc(sizeof(*op));
-	op->term = role;
-	op->call = call;
-	op->force = req->force;
-	resolve_start(&op->resolve, &op->term->loader, req->path.ptr,
-		      req->path.len, false, on_free_resolved);
 }

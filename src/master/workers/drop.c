@@ -15,6 +15,7 @@
 #define CALLS_PER_WORKER 4    /* unfinished ones, on average */
 #define DROP_MS          60000
 #define REPLICAS_MS      10000 /* The worker continues after this time. */
+#define REPEATS          2     /* see batch_update_holders() */
 #define RETRY_MS         100
 #define TRIES            (WORKERS_DEAD_MS / RETRY_MS)
 
@@ -25,9 +26,10 @@ struct drop_batch {
 	uint32_t worker;
 	struct rpc_pending pending;
 	struct timer retry;
-	unsigned tries;
-	int code;      /* of the last attempt */
-	bool replicas; /* It is a `drop_replicas` call instead. */
+	unsigned tries, repeats;
+	uint64_t heartbeats; /* of the worker, when the call was sent */
+	int code;            /* of the last attempt */
+	bool replicas;       /* It is a `drop_replicas` call instead. */
 	size_t n;
 	uint64_t ids[IDS_PER_CALL];
 };
@@ -49,6 +51,7 @@ static void end_batch(struct drop_batch *b, int code)
 	d->unfinished--;
 	if (code) {
 		d->code = code;
+		d->failed_worker = b->worker;
 		d->err = b->pending.err;
 	}
 	free(b);
@@ -56,6 +59,26 @@ static void end_batch(struct drop_batch *b, int code)
 }
 
 static void on_retry(struct timer *t);
+static void call_worker(struct drop_batch *b, struct known_worker *k);
+
+/* A block report that has arrived during the call may be newer than the drop,
+ * and list files that were cached again.  Removing those would hide them for
+ * good, so the call is repeated instead.  Returns false in that case. */
+static bool batch_update_holders(struct drop_batch *b)
+{
+	struct workers *w = b->d->workers;
+	struct known_worker *k = workers_get(w, b->worker);
+
+	if (k->heartbeats == b->heartbeats) {
+		for (size_t i = 0; i < b->n; i++)
+			holders_remove(&w->o.reports->holders, b->ids[i],
+				       b->worker);
+	} else if (k->live && b->repeats++ < REPEATS) {
+		call_worker(b, k);
+		return false;
+	}
+	return true;
+}
 
 static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 {
@@ -77,6 +100,8 @@ static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 	if (!code) {
 		d->files += r->files;
 		d->bytes += r->bytes;
+		if (d->updates_holders && !batch_update_holders(b))
+			return;
 	}
 	end_batch(b, code);
 }
@@ -88,6 +113,7 @@ static void call_worker(struct drop_batch *b, struct known_worker *k)
 
 	*(req.epoch ? &req.moved : &req.ids) =
 		(schema_u64_array){ b->ids, b->n };
+	b->heartbeats = k->heartbeats;
 	b->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(b->d->loop) + DROP_MS,
 		.fd = -1,
@@ -136,6 +162,10 @@ static void send_batch(struct drop_batch *b)
 {
 	struct known_worker *k = workers_get(b->d->workers, b->worker);
 
+	if (!k->live && !b->replicas && b->d->left) {
+		b->d->left->absent_files += b->n;
+		map_put(&b->d->left->absent_workers, b->worker, b->d);
+	}
 	if (!k->live)
 		end_batch(b, 0);
 	else if (b->replicas)
@@ -183,6 +213,44 @@ static void note_dropped(struct drop_below *d, uint64_t file)
 		d->last_slot = slot;
 }
 
+/* A worker that has just restarted may not have confirmed its files yet, so
+ * unconfirmed holders count too. */
+static void choose_holders(struct drop_below *d, struct drop_choice *out)
+{
+	struct file_holder all[FILE_HOLDERS_MAX];
+	const unsigned n = holders_describe(&d->workers->o.reports->holders,
+					    out->file, all, FILE_HOLDERS_MAX);
+	const struct known_worker *k;
+	bool absent = false;
+
+	for (unsigned i = 0; i < n; i++) {
+		k = workers_get(d->workers, all[i].worker);
+		if (k && k->live) {
+			out->workers[out->n++] = k->id;
+		} else if (d->left && !(k && k->removed)) {
+			map_put(&d->left->absent_workers, all[i].worker, d);
+			absent = true;
+		}
+	}
+	if (absent)
+		d->left->absent_files++;
+}
+
+/* Of a file with several names, only the primary entry has the draft. */
+static void count_unpersisted(struct drop_left *left,
+			      const struct namespace *ns,
+			      const struct inode_view *v)
+{
+	struct inode_view primary;
+
+	if (v->file_id != v->id && !namespace_get(ns, v->file_id, &primary))
+		v = &primary;
+	if (!v->staged.draft)
+		return;
+	left->unpersisted_files++;
+	left->unpersisted_bytes += v->length;
+}
+
 static bool choose_below(struct drop_below *d, struct drop_choice *out)
 {
 	const struct workers_options *o = &d->workers->o;
@@ -191,8 +259,9 @@ static bool choose_below(struct drop_below *d, struct drop_choice *out)
 	if (!subtree_next(&d->walk, o->tree(o->owner), &v))
 		return false;
 	out->file = v.file_id;
-	out->n = workers_holders(d->workers, v.file_id, out->workers,
-				 FILE_HOLDERS_MAX);
+	choose_holders(d, out);
+	if (d->left)
+		count_unpersisted(d->left, o->tree(o->owner), &v);
 	if (out->n && d->should_drop && !d->should_drop(d, &v))
 		out->n = 0;
 	if (out->n && !d->only)
@@ -260,6 +329,9 @@ static void on_drop_slice(struct task *task)
 	if (may_walk(d) || !list_empty(&d->unsent)) {
 		schedule_slice(d);
 	} else if (d->replicas_told && !d->unfinished && !d->posted) {
+		/* Each holder of a file has counted it. */
+		if (d->n_dropped && d->files > d->n_dropped)
+			d->files = d->n_dropped;
 		free(d->dropped);
 		d->done(d);
 	}

@@ -18,6 +18,14 @@ struct drop_choice {
 	unsigned n;
 };
 
+/* The files that a walk has had to leave in the cache. */
+struct drop_left {
+	uint64_t unpersisted_files, unpersisted_bytes;
+	/* Those on workers that are not live, and the set of their IDs. */
+	uint64_t absent_files;
+	struct map absent_workers;
+};
+
 struct drop_below {
 	struct loop *loop;
 	struct workers *workers;
@@ -28,6 +36,10 @@ struct drop_below {
 	/* Retry an unreachable worker until it is declared lost, because it may
 	 * be restarting. */
 	bool retry_unreachable;
+	/* Remove the holders as soon as they reply, and not only with their
+	 * next block report. */
+	bool updates_holders;
+	struct drop_left *left; /* Unless NULL, the walk adds to it. */
 	/* Whether to drop this file.  NULL drops all files. */
 	bool (*should_drop)(struct drop_below *d, const struct inode_view *v);
 	/* Unless NULL, replaces the walk: gets the next file, for which it may
@@ -36,9 +48,10 @@ struct drop_below {
 	/* Called once, and never before drop_below_start() returns. */
 	void (*done)(struct drop_below *d);
 
-	/* Results: the amount dropped, and the error of the last worker that
-	 * failed, if any. */
+	/* Results: the amount dropped, and the last worker that failed, if any,
+	 * with its error. */
 	uint64_t files, bytes;
+	uint32_t failed_worker;
 	int code;
 	struct err err;
 

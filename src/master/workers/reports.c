@@ -96,6 +96,13 @@ bool reports_lack(const struct reports *r, uint32_t worker, uint64_t now_ms)
 	return !r->began_ms || now_ms - r->began_ms < FORGET_MS;
 }
 
+bool reports_have_all(const struct reports *r, uint32_t worker)
+{
+	const struct reporter *w = find_reporter(r, worker);
+
+	return w && w->has_reported_all;
+}
+
 void reports_forget(struct reports *r, uint32_t worker)
 {
 	struct reporter *w = map_remove(&r->reporters, worker);

@@ -84,6 +84,9 @@ void reports_not_dropped(struct reports *r, const struct namespace *ns,
  * arrived, and it may have been silent for less than an hour. */
 bool reports_lack(const struct reports *r, uint32_t worker, uint64_t now_ms);
 
+/* Whether a full report of the worker has arrived, and is still kept. */
+bool reports_have_all(const struct reports *r, uint32_t worker);
+
 /* Discards a worker's reports. */
 void reports_forget(struct reports *r, uint32_t worker);
 /* Discards the reports of a worker that has been silent for an hour.  It also

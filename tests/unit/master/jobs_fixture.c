@@ -95,7 +95,11 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 			reply.files++;
 	reply.bytes = reply.files * 10;
 	w->drops += req->ids.n;
-	rpc_reply(call, &reply);
+	if (w->hold_drop)
+		w->held_drop = call;
+	else
+		rpc_reply(call, &reply);
+	w->hold_drop = false;
 }
 
 static void serve_heed(void *role, struct rpc_call *call, const void *request)

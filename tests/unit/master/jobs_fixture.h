@@ -36,6 +36,8 @@ struct fake_worker {
 	unsigned others;   /* times that it heard of changes to other files */
 	bool deaf;         /* calls of heed fail */
 	uint64_t loads, drops;
+	bool hold_drop; /* The next `drop` call is kept in `held_drop`. */
+	struct rpc_call *held_drop;
 	int failing; /* loads that shall fail */
 	int failure; /* by this code; 0: EIO */
 	int parts;   /* loads that shall be of a part only */

@@ -563,6 +563,39 @@ static void free_drops_what_is_cached_below_a_path(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].has.used, 1);
 }
 
+static void on_freed_again(struct rpc_pending *p ATTR_UNUSED, int code,
+			   const void *reply ATTR_UNUSED)
+{
+	assert_int_equal(code, 0);
+	f.files++;
+}
+
+/* Otherwise the master would not know that the worker has the file. */
+static void free_drops_a_file_that_is_reported_during_the_drop(
+	void **state ATTR_UNUSED)
+{
+	const struct free_request req = { .path = bytes("/data/0") };
+	const uint64_t id = stat_path("/data/0/0/f", false);
+	struct fake_worker *w = &f.workers[0];
+	struct rpc_pending freeing = { .fd = -1 };
+
+	worker_register(0);
+	heartbeat(0, &id, 1);
+	w->hold_drop = true;
+	f.files = 0;
+	rpc_call(f.client, RPC_MASTER_METHOD(free), &freeing, &req,
+		 on_freed_again);
+	for (int i = 0; i < 500 && !w->held_drop; i++)
+		sim_run(f.loop, 10);
+	assert_non_null(w->held_drop);
+	map_put(&w->has, id, &f);
+	heartbeat(0, &id, 1);
+	rpc_reply(w->held_drop, &(struct drop_reply){ 0 });
+	sim_run(f.loop, 500);
+	assert_int_equal(f.files, 1);
+	assert_int_equal(w->has.used, 0);
+}
+
 TEST_MAIN(TEST_WITH(load_caches_all_and_checks_it),
 	  TEST_WITH(load_of_one_file_loads_that),
 	  TEST_WITH(a_worker_whose_socket_is_not_reached_is_by_its_port),
@@ -591,4 +624,5 @@ TEST_MAIN(TEST_WITH(load_caches_all_and_checks_it),
 	  TEST_WITH(a_directory_that_cannot_be_listed_fails_the_job),
 	  TEST_WITH(a_job_of_an_unknown_kind_waits),
 	  TEST_WITH(state_with_a_revalidate_job_opens),
+	  TEST_WITH(free_drops_a_file_that_is_reported_during_the_drop),
 	  TEST_WITH(free_drops_what_is_cached_below_a_path))
