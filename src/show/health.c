@@ -87,28 +87,25 @@ json_t *health_json_without_leader(const struct quorum_reply *q,
 
 json_t *health_json_without_paths(const json_t *health)
 {
+	/* The faults whose sentences can name a path. */
+	static const char *const texts[HEALTH_FAULTS] = {
+		[FAULT_LEADER_UNFIT] =
+			"the leader keeps pausing, or cannot use a storage",
+		[FAULT_WORKER_CUT_OFF] = "a worker cannot use a storage",
+		[FAULT_PIN_EVICTED] = "a pin has lost cached files to writes",
+		[FAULT_PERSIST_STALLED] =
+			"written data is not being persisted to its storage",
+		[FAULT_STORAGE_THROTTLED] = "a storage throttles requests",
+		[FAULT_STORAGE_FAILING] = "requests fail at a storage",
+	};
 	json_t *copy = json_deep_copy(health), *reason;
 	size_t i;
 
-	json_array_foreach (json_object_get(copy, "reasons"), i, reason) {
-		const char *fault = member_string(reason, "fault");
-
-		if (strcmp(fault, health_fault_name(FAULT_PERSIST_STALLED)) ==
-		    0)
-			json_object_set_new(
-				reason, "text",
-				json_string("written data is not being "
-					    "persisted to its storage"));
-		else if (strcmp(fault,
-				health_fault_name(FAULT_STORAGE_FAILING)) == 0)
-			json_object_set_new(
-				reason, "text",
-				json_string("requests fail at a storage"));
-		else if (strcmp(fault, health_fault_name(
-					       FAULT_STORAGE_THROTTLED)) == 0)
-			json_object_set_new(
-				reason, "text",
-				json_string("a storage throttles requests"));
-	}
+	json_array_foreach (json_object_get(copy, "reasons"), i, reason)
+		for (unsigned f = 0; f < HEALTH_FAULTS; f++)
+			if (texts[f] && strcmp(member_string(reason, "fault"),
+					       health_fault_name(f)) == 0)
+				json_object_set_new(reason, "text",
+						    json_string(texts[f]));
 	return copy;
 }

@@ -47,6 +47,8 @@ BASIC_MODULES = (
 CI_MODULES = (
     "alluxio/test_tour.py",
     "cache/test_partial_pins.py",
+    "gateways/test_web_ui_forms.py",
+    "gateways/test_web_ui_s3.py",
     "jobs/test_run*.py",
     "metadata/test_auto_sync.py",
     "metadata/test_missing_names.py",

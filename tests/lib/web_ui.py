@@ -88,6 +88,21 @@ class Web:
             "POST", "/api/v1/" + name, json.dumps(members),
             {"Content-Type": "application/json", **dict(headers)}), status)
 
+    def press(self, page, label):
+        """Submits the form of a page that has this button, as a browser does.
+        Returns the last answer, with its URL in `url`."""
+        action, token = re.search(
+            r'<form method="post" action="([^"]*)"><input [^>]* value="(\w+)">'
+            r'<input type="submit" value="%s"' % re.escape(label),
+            page).groups()
+        url = html.unescape(action)
+        answer = self.send_once("POST", url, "token=" + token)
+        if answer.status == 303:
+            url = answer.headers["Location"]
+            answer = self.send_once("GET", url)
+        answer.url, answer.page = url, answer.body.decode()
+        return answer
+
     def entry(self, path):
         return self.get("files", path=path)["entry"]
 
@@ -111,7 +126,7 @@ def documented(section):
         text = f.read().split("\n.SS %s\n" % section)[1].split("\n.S")[0]
     names = {name for tag in re.findall(r"^\.TP\n\.B (.*)", text, re.M)
              for name in tag.split(", ")}
-    if section == "cluster":
+    if section in ("cluster", "files"):
         names |= documented("jobs")
     if section == "files":
         names |= {"%s.%s" % (to, n) for to in ("entry", "entries")
@@ -187,6 +202,22 @@ def serve(program):
 
 def links(page):
     return [html.unescape(u) for u in re.findall(r'href="([^"]*)"', page)]
+
+
+def link(page, label):
+    """The URL of the link with this text, or None."""
+    found = re.search(r'href="([^"]*)">%s</a>' % re.escape(label), page)
+    return found and html.unescape(found[1])
+
+
+def text_of(markup):
+    return html.unescape(re.sub("<[^>]*>", "", markup)).replace("\xa0", " ")
+
+
+def notice(page):
+    """The text of the page's confirmation, or None."""
+    found = re.search(r'role="status">(.*?)</p>', page, re.S)
+    return found and text_of(found[1])
 
 
 def token_of(web):

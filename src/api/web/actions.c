@@ -7,13 +7,14 @@
  */
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "api/files/files.h"
 #include "api/web/request.h"
-#include "codec/text.h"
 #include "show/entry.h"
+#include "show/freed.h"
 
 /* Records the resolved path, and makes a form redirect to its page.  If the
  * lookup failed, sends the error and returns false. */
@@ -21,7 +22,6 @@ static bool accept_path(struct api_request *req, int code,
 			const struct files_found *found)
 {
 	struct web_request *r = web_request_of(req);
-	struct text back = { 0 };
 
 	if (code) {
 		web_fail(r, code);
@@ -30,9 +30,7 @@ static bool accept_path(struct api_request *req, int code,
 	req->path = found->path;
 	json_object_set_new(r->doc, "path",
 			    text_json(req->path, strlen(req->path)));
-	text_add(&back, "/files?path=");
-	text_encode(&back, req->path, strlen(req->path), true);
-	r->back = api_request_own(req, back.at);
+	r->back = web_page_url(r, req->path);
 	return true;
 }
 
@@ -41,6 +39,7 @@ static void find_path(struct web_request *r, files_found_fn done)
 	const struct files_query search = { .path = web_parameter(r, "path") };
 
 	r->base.path = search.path;
+	r->back = web_page_url(r, search.path);
 	if (search.path)
 		files_find(&r->base, &search, done);
 	else
@@ -66,7 +65,6 @@ static void on_submitted(struct api_request *req, int code, const void *reply)
 {
 	const struct submit_job_reply *job = reply;
 
-	web_request_of(req)->back = "/";
 	finish_action(
 		req, code,
 		code ? NULL
@@ -90,15 +88,24 @@ void route_load(struct web_request *r)
 
 /* ---- free ---- */
 
+/* Replaces the master's advice, which is for the command line. */
+static void advise_force(struct web_request *r)
+{
+	char *msg = r->base.err.msg;
+	const size_t len = strlen(msg), tail = strlen(FREE_FORCE_ADVICE);
+
+	r->offers_force = true;
+	if (len >= tail && strcmp(msg + len - tail, FREE_FORCE_ADVICE) == 0)
+		snprintf(msg + len - tail, sizeof(r->base.err.msg) - len + tail,
+			 r->wants_html ? "free the pinned files too"
+				       : "add \"force\": true");
+}
+
 static void on_freed(struct api_request *req, int code, const void *reply)
 {
-	const struct free_reply *freed = reply;
-
-	finish_action(req, code,
-		      code ? NULL
-			   : json_pack("{s:o, s:o}", "files",
-				       text_json_number(freed->files), "bytes",
-				       text_json_number(freed->bytes)));
+	if (code == -EBUSY)
+		advise_force(web_request_of(req));
+	finish_action(req, code, code ? NULL : freed_json(reply));
 }
 
 static void free_path(struct api_request *req, int code,
@@ -218,7 +225,7 @@ void route_cancel(struct web_request *r)
 			   "the parameter \"id\" (a job ID) is required");
 		return;
 	}
-	r->back = "/";
+	r->back = web_page_url(r, web_parameter(r, "path"));
 	json_object_set_new(r->doc, "id", text_json_number(id));
 	api_request_run(&r->base, client_cancel_job(id), on_cancelled);
 }

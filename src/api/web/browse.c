@@ -4,7 +4,8 @@
  *
  * api/files checks the user's permissions.  The cache state and the policies of
  * an entry can change without an invalidation of the cached metadata, so they
- * are fetched from the master for every request.
+ * are fetched from the master for every request.  So are the cluster's health
+ * and the jobs of the path.
  *
  * Runs on the event loop thread.
  */
@@ -17,8 +18,11 @@
 #include "api/files/download.h"
 #include "api/files/files.h"
 #include "api/web/listing.h"
+#include "api/web/snapshot.h"
+#include "api/web/timed_call.h"
 #include "codec/text.h"
 #include "show/entry.h"
+#include "show/health.h"
 
 #define DOWNLOAD_TRIES 3
 
@@ -52,6 +56,19 @@ static void on_stat(struct api_request *req, int code, const void *reply)
 		web_respond(r);
 }
 
+/* The jobs are fetched before the entries, so that a page which shows a job as
+ * done also shows its result. */
+static void on_jobs(void *arg, int code, const void *reply,
+		    const struct err *err ATTR_UNUSED)
+{
+	const struct jobs_reply *jobs = reply;
+	struct web_request *r = arg;
+
+	if (!code)
+		web_put_jobs_of(r, &jobs->jobs, r->base.path);
+	api_request_run(&r->base, client_stat(r->base.path, false), on_stat);
+}
+
 static void on_found(struct api_request *req, int code,
 		     const struct files_found *found)
 {
@@ -60,7 +77,42 @@ static void on_found(struct api_request *req, int code,
 		return;
 	}
 	req->path = found->path;
-	api_request_run(req, client_stat(found->path, false), on_stat);
+	timed_call(req->api, (struct call_target){ 0 }, client_jobs(0), on_jobs,
+		   web_request_of(req));
+}
+
+static void find_entry(struct web_request *r)
+{
+	files_find(&r->base, &(struct files_query){ .path = r->base.path },
+		   on_found);
+}
+
+static void on_snapshot(struct web_request *r, json_t *result)
+{
+	web_put_health(r, web_snapshot_health(r->web->snapshot));
+	if (result)
+		find_entry(r);
+	else
+		web_fail(r, -ETIMEDOUT);
+}
+
+/* If the leader does not answer, a page shows why.  A script waits for the
+ * leader instead, as other clients do. */
+static void on_health(void *arg, int code, const void *reply,
+		      const struct err *err ATTR_UNUSED)
+{
+	struct web_request *r = arg;
+	json_t *health;
+
+	if (!code) {
+		health = health_json(reply);
+		web_put_health(r, health);
+		json_decref(health);
+	}
+	if (code && r->wants_html)
+		web_snapshot_get(r, on_snapshot);
+	else
+		find_entry(r);
 }
 
 void route_files(struct web_request *r)
@@ -68,8 +120,8 @@ void route_files(struct web_request *r)
 	const char *path = web_parameter(r, "path");
 
 	r->base.path = path ? path : "/";
-	files_find(&r->base, &(struct files_query){ .path = r->base.path },
-		   on_found);
+	timed_call(r->web->api, (struct call_target){ 0 }, client_health(),
+		   on_health, r);
 }
 
 /* ---- downloads ---- */

@@ -17,21 +17,15 @@
 #include "api/web/redact.h"
 #include "api/web/snapshot.h"
 #include "api/web/timed_call.h"
-#include "show/health.h"
 
 #define JOBS_OF_CLUSTER 10
 #define JOBS_MAX        1000
-
-static bool is_admin(const struct web_request *r)
-{
-	return r->base.user->rights & USER_ADMIN;
-}
 
 /* A job's counts and its error cover every file below its path, whatever the
  * permissions are, so ordinary users do not see them. */
 static json_t *job_json(const struct web_request *r, const struct job_info *j)
 {
-	const bool hides = !is_admin(r) && r->base.user->uid != 0;
+	const bool hides = !web_is_admin(r) && r->base.user->uid != 0;
 	const struct job_info *counts = hides ? &(struct job_info){ 0 } : j;
 	json_t *o = json_object();
 
@@ -50,7 +44,7 @@ static json_t *job_json(const struct web_request *r, const struct job_info *j)
 	json_object_set_new(o, "verify", json_boolean(j->verify));
 	json_object_set_new(o, "started_ms", text_json_number(j->started_ms));
 	json_object_set_new(o, "ended_ms", text_json_number(j->ended_ms));
-	if (is_admin(r))
+	if (web_is_admin(r))
 		json_object_set_new(o, "error", TEXT_JSON(j->error));
 	return o;
 }
@@ -82,6 +76,24 @@ static void put_jobs(struct web_request *r, const schema_job_info_array *jobs,
 	json_object_set_new(r->doc, "jobs_left_out",
 			    text_json_number(jobs->n - i));
 	free(sorted);
+}
+
+void web_put_jobs_of(struct web_request *r, const schema_job_info_array *jobs,
+		     const char *path)
+{
+	json_t *all = json_array();
+	const struct job_info *j;
+
+	/* The leader lists the oldest first. */
+	for (size_t i = jobs->n;
+	     i-- > 0 && json_array_size(all) < JOBS_OF_CLUSTER;) {
+		j = &jobs->at[i];
+		if (j->path.len == strlen(path) &&
+		    memcmp(j->path.ptr, path, j->path.len) == 0 &&
+		    (!j->ended_ms || !json_array_size(all)))
+			json_array_append_new(all, job_json(r, j));
+	}
+	json_object_set_new(r->doc, "jobs", all);
 }
 
 static void on_jobs(void *arg, int code, const void *reply,
@@ -140,18 +152,15 @@ static void hide_mount_reads(struct web_request *r)
 static void on_snapshot(struct web_request *r, json_t *result)
 {
 	json_t *warnings = json_object_get(result, "warnings");
-	json_t *health = web_snapshot_health(r->web->snapshot);
 
-	json_object_set_new(r->doc, "health",
-			    is_admin(r) ? json_incref(health)
-					: health_json_without_paths(health));
+	web_put_health(r, web_snapshot_health(r->web->snapshot));
 	if (!result) {
 		web_refuse(r, 503, "%s; run `acached admin doctor` for details",
 			   api_request_printf(&r->base, "%s", r->base.err.msg));
 		return;
 	}
 	json_object_update_missing(r->doc, result);
-	if (!is_admin(r) && r->base.user->uid != 0)
+	if (!web_is_admin(r) && r->base.user->uid != 0)
 		hide_mount_reads(r);
 	json_object_set_new(r->doc, "history",
 			    web_history_json(r->web->history));
@@ -160,8 +169,9 @@ static void on_snapshot(struct web_request *r, json_t *result)
 	/* Warnings may name any file, so only administrators see them. */
 	json_object_set_new(
 		r->doc, "warnings_left_out",
-		text_json_number(is_admin(r) ? 0 : json_array_size(warnings)));
-	if (!is_admin(r))
+		text_json_number(web_is_admin(r) ? 0
+						 : json_array_size(warnings)));
+	if (!web_is_admin(r))
 		json_object_set_new(r->doc, "warnings", json_array());
 	timed_call(r->web->api, (struct call_target){ 0 }, client_jobs(0),
 		   on_cluster_jobs, r);

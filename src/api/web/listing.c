@@ -4,6 +4,8 @@
  * 1. Fetch entries from the master, which has them in the order of their names.
  *    That order needs only one page; any other needs the whole directory.  If
  *    it is too large for that, the listing falls back to the order of names.
+ *    The master lists only forwards, so the start of a previous page is found
+ *    by reading the names from the beginning.
  * 2. Have the directory and the fetched subdirectories counted (usage.h).
  * 3. Sort, and respond with one page.
  *
@@ -63,6 +65,11 @@ struct listing {
 	struct listing_row **rows;
 	size_t n_rows;
 	bool more; /* the master has entries after the rows */
+	/* While a previous page is sought: its last name, and a ring of the
+	 * latest `limit` + 1 names up to that one. */
+	const char *until;
+	char **passed;
+	size_t n_passed;
 };
 
 static void listing_put_name(json_t *o, const char *key, const char *name)
@@ -101,6 +108,9 @@ static void listing_free(void *listing)
 	struct listing *l = listing;
 
 	listing_drop_rows(l);
+	for (size_t i = 0; l->passed && i <= l->limit; i++)
+		free(l->passed[i]);
+	free(l->passed);
 	free(l->rows);
 	free(l);
 }
@@ -371,6 +381,61 @@ static void listing_on_page(struct api_request *req, int code,
 	}
 }
 
+static void listing_start_after(struct web_request *r, const char *after)
+{
+	json_object_set_new(r->doc, "after",
+			    after ? text_json(after, strlen(after))
+				  : json_null());
+	listing_fetch(r, after);
+}
+
+static void listing_seek(struct web_request *r, const char *after);
+
+static void listing_on_sought(struct api_request *req, int code,
+			      const void *reply)
+{
+	const struct list_reply *page = reply;
+	struct web_request *r = web_request_of(req);
+	struct listing *l = r->listing;
+	char *name = NULL, **slot;
+	bool arrived = false;
+
+	if (!code && api_request_is_abandoned(req))
+		code = err_set(&req->err, -ECANCELED,
+			       "the client disconnected");
+	if (code) {
+		web_fail(r, code);
+		return;
+	}
+	for (size_t i = 0; i < page->entries.n && !arrived; i++) {
+		const schema_bytes next = page->entries.at[i].name;
+
+		free(name);
+		name = mem_strn(next.ptr, next.len);
+		arrived = strcmp(name, l->until) > 0;
+		if (arrived || temp_name_is_reserved(next.ptr, next.len))
+			continue;
+		slot = &l->passed[l->n_passed++ % (l->limit + 1)];
+		free(*slot);
+		*slot = mem_str(name);
+	}
+	if (name && page->more && !arrived)
+		listing_seek(r, name);
+	else /* The oldest slot is NULL unless the ring is full. */
+		listing_start_after(r, l->passed[l->n_passed % (l->limit + 1)]);
+	free(name);
+}
+
+static void listing_seek(struct web_request *r, const char *after)
+{
+	const struct client_list list = { .id = r->listing->directory,
+					  .after_name = after,
+					  .after = after != NULL,
+					  .cache_state = true };
+
+	api_request_run(&r->base, client_list(&list), listing_on_sought);
+}
+
 /* If a parameter is invalid, sends an error response and returns false. */
 static bool listing_read_order(struct web_request *r, struct listing *l)
 {
@@ -395,8 +460,8 @@ static bool listing_read_order(struct web_request *r, struct listing *l)
 
 void listing_respond(struct web_request *r, uint64_t directory)
 {
-	const char *after = web_parameter(r, "after");
 	struct listing *l = r->listing = mem_alloc(sizeof(*l));
+	uint64_t until = 0;
 
 	*l = (struct listing){ .web = r->web,
 			       .directory = directory,
@@ -405,16 +470,25 @@ void listing_respond(struct web_request *r, uint64_t directory)
 	if (!web_number_parameter(r, "limit", PAGE_MAX, &l->limit) ||
 	    !listing_read_order(r, l))
 		return;
-	json_object_set_new(r->doc, "after",
-			    after ? text_json(after, strlen(after))
-				  : json_null());
 	json_object_set_new(r->doc, "limit", text_json_number(l->limit));
 	if (l->column == COLUMN_NAME && !l->descending) {
-		listing_fetch(r, after);
+		l->until = web_parameter(r, "until");
+		if (l->until) {
+			l->passed = mem_array(l->limit + 1, sizeof(*l->passed));
+			listing_seek(r, NULL);
+		} else {
+			listing_start_after(r, web_parameter(r, "after"));
+		}
 		return;
 	}
-	if (!web_number_parameter(r, "after", LISTING_SORT_MAX, &l->first))
+	if (!web_number_parameter(r, "after", LISTING_SORT_MAX, &l->first) ||
+	    !web_number_parameter(r, "until", LISTING_SORT_MAX, &until))
 		return;
+	if (until)
+		l->first = until > l->limit ? until - l->limit : 0;
+	json_object_set_new(r->doc, "after",
+			    l->first ? json_sprintf("%" PRIu64, l->first)
+				     : json_null());
 	if (r->web->sorts == SORTS_MAX) {
 		web_refuse(r, 503,
 			   "%d directories are already being sorted; try again",

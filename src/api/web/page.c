@@ -56,10 +56,15 @@ void page_begin(struct web_page *p, enum page_tab tab, const char *title)
 		    "initial-scale=1\">\n"
 		    "<link rel=\"stylesheet\" href=\"/style.css\">\n"
 		    "<link rel=\"icon\" href=\"/icon.svg\">\n");
+	if (p->notice)
+		page_add(p, "<link rel=\"stylesheet\" href=\"" PAGE_NOTICE_ASSET
+			    "\">\n");
+	/* A refresh removes the notice, and a warning must stay to be read. */
+	p->refreshes &= !p->notice_warns;
 	if (p->refreshes)
 		text_addf(&p->html,
-			  "<meta http-equiv=\"refresh\" content=\"%d%s\">\n",
-			  REFRESH_S, p->notice ? "; url=/" : "");
+			  "<meta http-equiv=\"refresh\" content=\"%d\">\n",
+			  REFRESH_S);
 	page_add(p, "<title>");
 	page_add(p, title);
 	page_add(p, " &middot; acached</title></head><body>\n");
@@ -67,8 +72,8 @@ void page_begin(struct web_page *p, enum page_tab tab, const char *title)
 	page_add(p, "<main>\n");
 	if (p->notice)
 		text_addf(&p->html,
-			  "<p class=\"note good\" role=\"status\">%s</p>\n",
-			  p->notice);
+			  "<p class=\"note %s\" role=\"status\">%s</p>\n",
+			  p->notice_warns ? "warn" : "good", p->notice);
 }
 
 void page_end(struct web_page *p, const char *json)
@@ -89,8 +94,8 @@ void page_form(struct web_page *p, const json_t *object, const char *action)
 	page_add(p, "<form method=\"post\" action=\"");
 	html(&p->html, object, action);
 	text_addf(&p->html,
-		  "\"><input type=\"hidden\" name=\"token\" value=\"%s\">",
-		  p->token);
+		  "%s\"><input type=\"hidden\" name=\"token\" value=\"%s\">",
+		  p->view ? p->view : "", p->token);
 }
 
 void page_button(struct web_page *p, const json_t *object, const char *action,
@@ -106,7 +111,7 @@ void page_path(struct web_page *p, const json_t *object)
 	html(&p->html, object,
 	     html_has(object, "path")
 		     ? "<a href=\"/files?path={path:url}\">{path:name}</a>"
-		     : "<i class=\"dim\">hidden (no permission)</i>");
+		     : "<i class=\"dim\">hidden ({hidden})</i>");
 }
 
 void page_missing(struct web_page *p)
@@ -126,6 +131,22 @@ void page_missing(struct web_page *p)
 	page_add(p, "</ul></div>\n");
 }
 
+static void add_ways_out(struct web_page *p)
+{
+	json_t *urls =
+		json_pack("{s:s?, s:s?}", "back", p->back, "force", p->force);
+
+	html(&p->html, urls,
+	     "<div class=\"actions\"><a class=\"button\" "
+	     "href=\"{back}\">Back</a>\n");
+	if (p->retries)
+		page_add(p, "<a class=\"button\" href=\"\">Try again</a>\n");
+	if (p->force)
+		page_button(p, urls, "{force}", "Free the pinned files too");
+	page_add(p, "</div>\n");
+	json_decref(urls);
+}
+
 void page_error(struct web_page *p)
 {
 	const json_int_t status = html_count(p->doc, "status");
@@ -136,7 +157,7 @@ void page_error(struct web_page *p)
 					    : "Request failed";
 
 	page_begin(p, TAB_NONE, title);
-	page_health(p);
+	page_faults(p);
 	text_addf(&p->html, "<section class=\"alone\"><h1>%s</h1>\n", title);
 	if (status == 401)
 		page_add(p,
@@ -153,6 +174,8 @@ void page_error(struct web_page *p)
 			 "<p><a href=\"\">Try again</a></p>\n");
 	else
 		page_add(p, "<p>{error:name}</p>\n");
+	if (status != 401)
+		add_ways_out(p);
 	page_add(p, "</section>\n");
 	page_end(p, NULL);
 }

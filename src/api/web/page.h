@@ -11,11 +11,20 @@
 
 struct web_page {
 	const json_t *doc;
-	const char *user;   /* the signed-in user; NULL if unknown */
-	const char *token;  /* CSRF token; NULL for a non-administrator */
-	const char *notice; /* result of the form just submitted, or NULL */
-	bool refreshes;     /* the browser reloads it every few seconds */
-	bool all;           /* do not truncate long tables */
+	const char *user;  /* the signed-in user; NULL if unknown */
+	const char *token; /* CSRF token; NULL for a non-administrator */
+	/* The result of the form just submitted, as HTML, or NULL. */
+	const char *notice;
+	bool notice_warns;
+	/* Parameters to append to a URL in HTML, or NULL: those that select
+	 * this view of the page, and only those of its sort order. */
+	const char *view, *order;
+	/* For an error page: the URL to return to, the action of a form that
+	 * frees pinned files or NULL, and whether a reload may help. */
+	const char *back, *force;
+	bool retries;
+	bool refreshes; /* the browser reloads it every few seconds */
+	bool all;       /* do not truncate long tables */
 	struct text html;
 };
 
@@ -23,6 +32,11 @@ void page_cluster(struct web_page *p);
 void page_files(struct web_page *p);
 void page_processes(struct web_page *p);
 void page_error(struct web_page *p);
+
+/* A page with a notice loads this empty stylesheet, whose response changes a
+ * cookie.  Otherwise Chromium keeps the page in memory in spite of "no-store",
+ * and shows the notice again after Back. */
+#define PAGE_NOTICE_ASSET "/notice.css"
 
 struct web_asset {
 	const char *path, *type, *text;
@@ -45,14 +59,17 @@ void page_add(struct web_page *p, const char *template);
 void page_each(struct web_page *p, const char *array, const char *template);
 
 /* page_form() opens a form; page_button() writes a complete form with a single
- * button.  `action` is a template that is filled from `object`.  Both require
- * p->token. */
+ * button.  `action` is a template that is filled from `object`, and must have a
+ * query.  Both require p->token. */
 void page_form(struct web_page *p, const json_t *object, const char *action);
 void page_button(struct web_page *p, const json_t *object, const char *action,
 		 const char *label);
 
 /* Writes a link to the object's "path", or a note if the path is redacted. */
 void page_path(struct web_page *p, const json_t *object);
+/* Writes the document's "jobs" as a table.  `cancel` is the action that cancels
+ * one, as a template that is filled from the job. */
+void page_jobs(struct web_page *p, const char *cancel);
 /* Draws the document's "history". */
 void page_graphs(struct web_page *p);
 /* Lists the processes that did not respond (the document's "missing"). */

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "api/web/page.h"
+#include "api/web/page_health.h"
 
 #define LISTING_URL "files?path={entry.path:url}&amp;limit={limit:plain}"
 #define SORTED_URL  LISTING_URL "&amp;sort={sort}&amp;order={order}"
@@ -13,21 +14,31 @@
 /* A count that is older than this is shown with its age. */
 #define OLD_COUNT_MS 5000
 
+/* Opens a link to a page that keeps the sort order.  `url` is a template. */
+static void add_link(struct web_page *p, const json_t *object, const char *url)
+{
+	page_add(p, "<a href=\"");
+	html(&p->html, object, url);
+	text_addf(&p->html, "%s\">", p->order ? p->order : "");
+}
+
 /* Writes the path as a heading, with a link for each ancestor directory. */
 static void add_heading(struct web_page *p)
 {
 	const char *path = html_string(p->doc, "entry.path"), *name, *slash;
 	json_t *part;
 
-	page_add(p, path[1] ? "<h1 class=\"path\"><a href=\"/files\">Files</a>"
-			    : "<h1 class=\"path\">Files");
+	page_add(p, "<h1 class=\"path\">");
+	if (path[1])
+		add_link(p, NULL, "/files?path=/");
+	page_add(p, path[1] ? "Files</a>" : "Files");
 	for (name = path + 1; (slash = strchr(name, '/')); name = slash + 1) {
 		part = json_pack("{s:s%, s:s%}", "path", path,
 				 (size_t)(slash - path), "name", name,
 				 (size_t)(slash - name));
-		html(&p->html, part,
-		     " <span>/</span> <a "
-		     "href=\"/files?path={path:url}\">{name:name}</a>");
+		page_add(p, " <span>/</span> ");
+		add_link(p, part, "/files?path={path:url}");
+		html(&p->html, part, "{name:name}</a>");
 		json_decref(part);
 	}
 	page_add(p, path[1] ? " <span>/</span> {entry.name:name}</h1>\n"
@@ -208,8 +219,8 @@ static void add_entry(struct web_page *p, const json_t *e)
 {
 	struct text *out = &p->html;
 
-	html(out, e,
-	     "<tr><td class=\"wide\"><a href=\"/files?path={path:url}\">");
+	page_add(p, "<tr><td class=\"wide\">");
+	add_link(p, e, "/files?path={path:url}");
 	html(out, e,
 	     html_is(e, "type", "directory") ? "<b>{name:name}/</b></a>"
 					     : "{name:name}</a>");
@@ -337,8 +348,11 @@ static void add_paging(struct web_page *p)
 		return;
 	page_add(p, "<p class=\"actions\">");
 	if (html_has(p->doc, "after"))
-		page_add(p, "<a class=\"button\" href=\"/" SORTED_URL
-			    "\">First page</a>\n");
+		page_add(p,
+			 "<a class=\"button\" href=\"/" SORTED_URL
+			 "\">First page</a>\n"
+			 "<a class=\"button\" rel=\"prev\" href=\"/" SORTED_URL
+			 "&amp;until={after:url}\">Previous page</a>\n");
 	if (html_has(p->doc, "next"))
 		page_add(p,
 			 "<a class=\"button\" rel=\"next\" href=\"/" SORTED_URL
@@ -357,17 +371,38 @@ static bool is_counting(const struct web_page *p)
 	return html_has(p->doc, "entry.usage.counting");
 }
 
+static bool has_running_job(const struct web_page *p)
+{
+	json_t *job;
+	size_t i;
+
+	json_array_foreach (html_get(p->doc, "jobs"), i, job)
+		if (html_is(job, "state", "running"))
+			return true;
+	return false;
+}
+
+static void add_jobs(struct web_page *p)
+{
+	if (!html_has(p->doc, "jobs"))
+		return;
+	page_add(p, "<section id=\"jobs\"><h2>Jobs</h2>");
+	page_jobs(p, "/do/cancel?id={id:plain}&amp;path={path:url}");
+	page_add(p, "</section>\n");
+}
+
 void page_files(struct web_page *p)
 {
 	const json_t *e = html_get(p->doc, "entry");
 
-	/* A page with a notice would refresh to the Cluster page. */
-	p->refreshes = !p->notice && is_counting(p);
+	p->refreshes = is_counting(p) || has_running_job(p);
 	page_begin(p, TAB_FILES, "{entry.path}");
 	page_add(p, "<div class=\"head\">");
 	add_heading(p);
 	add_actions(p, e);
 	page_add(p, "</div>\n");
+	page_faults(p);
+	add_jobs(p);
 	if (html_is(e, "type", "directory"))
 		add_directory(p, e);
 	else

@@ -19,3 +19,9 @@ void page_health(struct web_page *p)
 	}
 	page_add(p, "</div>\n");
 }
+
+void page_faults(struct web_page *p)
+{
+	if (!html_is(p->doc, "health.verdict", "healthy"))
+		page_health(p);
+}

@@ -120,7 +120,7 @@ static void on_snapshot(struct web_request *r, json_t *result)
 			add_local_candidate(c, "master", role->folder);
 	}
 	node_close(&c->node);
-	if (!r->route->done)
+	if (!r->route->confirm)
 		json_object_set(r->doc, "processes", c->names);
 	json_decref(c->names);
 	if (!c->found) {

@@ -1,9 +1,8 @@
 /*
  * Redacts the paths in a web UI response that the user may not see.
  *
- * Paths are checked one at a time.  Each path and each of its ancestors is
- * looked up, with read permission required on the parent directory.  Most
- * lookups hit the metadata cache of api/files, but one may block on a storage.
+ * Paths are checked one at a time, each from the root downwards.  Most lookups
+ * hit the metadata cache of api/files, but one may block on a storage.
  * On timeout, the unchecked paths are redacted and the response is sent; the
  * pending lookup finishes in the background.
  *
@@ -11,7 +10,9 @@
  */
 #include "api/web/redact.h"
 
+#include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "api/files/files.h"
 #include "base/utf8.h"
@@ -23,18 +24,27 @@ struct redaction {
 	struct web_request *request;
 	json_t *items; /* the objects to check; those before `at` are done */
 	size_t at;
-	char *path; /* prefix of item `at` to check next; NULL: not started */
+	char *path; /* of item `at`; NULL: not started */
+	/* Its part below the directory that is being checked, or NULL for the
+	 * entry itself. */
+	const char *rest;
 	bool responded;
 	struct timer limit;
 	struct task next;
 };
 
-static void redact_item(json_t *item)
+#define HIDDEN_DENIED    "no permission"
+#define HIDDEN_GONE      "no longer exists"
+#define HIDDEN_UNCHECKED "could not be checked"
+
+static void redact_item(json_t *item, const char *why)
 {
 	json_object_set_new(item, "path", json_null());
+	json_object_set_new(item, "hidden", json_string(why));
 	json_object_del(item, "uri");
 	json_object_del(item, "options");
-	json_object_del(item, "error");
+	if (strcmp(why, HIDDEN_DENIED) == 0)
+		json_object_del(item, "error");
 }
 
 static void redaction_finish(struct redaction *redaction)
@@ -44,7 +54,8 @@ static void redaction_finish(struct redaction *redaction)
 	loop_timer_stop(&redaction->limit);
 	for (; redaction->at < json_array_size(redaction->items);
 	     redaction->at++)
-		redact_item(json_array_get(redaction->items, redaction->at));
+		redact_item(json_array_get(redaction->items, redaction->at),
+			    HIDDEN_UNCHECKED);
 	json_decref(redaction->items);
 	redaction->responded = true;
 	req->err = (struct err){ 0 };
@@ -59,17 +70,31 @@ static void on_timeout(struct timer *t)
 
 static void on_next(struct task *t);
 
+/* Returns NULL if a lookup that has ended with `code` hides nothing.  A storage
+ * can also answer -EACCES, but that sets no `denial`. */
+static const char *reason_to_hide(struct api_request *req, int code)
+{
+	if (code == -ENOENT || code == -ENOTDIR)
+		return web_is_admin(web_request_of(req)) ? NULL : HIDDEN_GONE;
+	if (code == -EACCES && req->denial.path)
+		return HIDDEN_DENIED;
+	return code ? HIDDEN_UNCHECKED : NULL;
+}
+
 static void on_found(struct api_request *req, int code,
-		     const struct files_found *found ATTR_UNUSED)
+		     const struct files_found *found)
 {
 	struct redaction *redaction = web_request_of(req)->redaction;
-	char *slash = strrchr(redaction->path, '/');
+	const char *why;
 
-	if (code && !redaction->responded)
-		redact_item(json_array_get(redaction->items, redaction->at));
-	if (!code && slash && slash != redaction->path) {
-		*slash = '\0';
-	} else {
+	/* A file has taken the place of a directory. */
+	if (redaction->rest && found->attr.id && !S_ISDIR(found->attr.mode))
+		code = -ENOTDIR;
+	why = reason_to_hide(req, code);
+	if (why && !redaction->responded)
+		redact_item(json_array_get(redaction->items, redaction->at),
+			    why);
+	if (code || !redaction->rest) {
 		redaction->path = NULL;
 		redaction->at++;
 	}
@@ -80,7 +105,8 @@ static void on_next(struct task *t)
 {
 	struct redaction *redaction = container_of(t, struct redaction, next);
 	struct api_request *req = &redaction->request->base;
-	struct files_query search = { .parent_access = R_OK, .link = true };
+	struct files_query search = { .link = true };
+	const char *slash;
 	const json_t *item;
 
 	if (!redaction->responded &&
@@ -92,11 +118,31 @@ static void on_next(struct task *t)
 	}
 	item = json_array_get(redaction->items, redaction->at);
 	if (!redaction->path)
-		redaction->path = api_request_own(
+		redaction->rest = redaction->path = api_request_own(
 			req, utf8_from_json(json_string_value(json_object_get(
 						    item, "path")),
 					    NULL));
-	search.path = api_request_own(req, mem_str(redaction->path));
+	slash = strchr(redaction->rest, '/');
+	redaction->rest = slash ? slash + 1 : NULL;
+	search.path = redaction->path;
+	if (slash) {
+		search = (struct files_query){
+			.path = api_request_own(
+				req,
+				mem_strn(redaction->path,
+					 slash == redaction->path
+						 ? 1
+						 : (size_t)(slash -
+							    redaction->path))),
+			.access = R_OK | X_OK,
+		};
+	} else if (web_is_admin(redaction->request)) {
+		/* It is shown whether or not it exists, so do not ask the
+		 * storage. */
+		on_found(req, 0, NULL);
+		return;
+	}
+	req->denial = (struct denial){ 0 };
 	files_find(req, &search, on_found);
 }
 

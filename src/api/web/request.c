@@ -11,9 +11,11 @@
 #include <string.h>
 
 #include "api/request/users.h"
+#include "api/web/notices.h"
 #include "api/web/page.h"
 #include "base/utf8.h"
 #include "runtime/secrets/secret.h"
+#include "show/health.h"
 
 const char *web_parameter(struct web_request *r, const char *name)
 {
@@ -50,6 +52,85 @@ bool web_number_parameter(struct web_request *r, const char *name, uint64_t max,
 	*out = n;
 	return true;
 }
+
+bool web_is_admin(const struct web_request *r)
+{
+	return r->base.user->rights & USER_ADMIN;
+}
+
+void web_put_health(struct web_request *r, json_t *health)
+{
+	json_object_set_new(r->doc, "health",
+			    web_is_admin(r)
+				    ? json_incref(health)
+				    : health_json_without_paths(health));
+}
+
+/* ---- links ---- */
+
+/* The parameters that select a view of a page.  The first ORDER_PARAMETERS also
+ * apply to other directories. */
+static const char *const view_parameters[] = { "sort", "order", "limit",
+					       "after", "until" };
+#define ORDER_PARAMETERS 2
+
+/* Returns those of the first `n` that the request has, each after `separator`.
+ */
+static const char *view_query(struct web_request *r, size_t n,
+			      const char *separator)
+{
+	struct text query = { 0 };
+	const char *value;
+
+	for (size_t i = 0; i < n; i++) {
+		value = api_request_argument(&r->base, view_parameters[i]);
+		if (!value)
+			continue;
+		text_addf(&query, "%s%s=", separator, view_parameters[i]);
+		text_encode(&query, value, strlen(value), false);
+	}
+	return query.at ? api_request_own(&r->base, query.at) : "";
+}
+
+static const char *url_with_path(struct web_request *r, const char *page,
+				 const char *path, size_t len,
+				 const char *query)
+{
+	struct text url = { 0 };
+
+	text_addf(&url, "%s?path=", page);
+	text_encode(&url, path, len, true);
+	text_add(&url, query);
+	return api_request_own(&r->base, url.at);
+}
+
+const char *web_page_url(struct web_request *r, const char *path)
+{
+	const char *view = view_query(r, ARRAY_SIZE(view_parameters), "&");
+
+	return path ? url_with_path(r, "/files", path, strlen(path), view)
+		    : "/";
+}
+
+/* An error page leads back to the page of its form.  If it has none, or the
+ * path was not found, it leads to the parent directory. */
+static const char *back_from_error(struct web_request *r, unsigned status)
+{
+	const char *path = api_request_argument(&r->base, "path");
+	size_t len = path && path[0] == '/' ? strlen(path) : 0;
+
+	if (r->back && (status != 404 || !r->base.path))
+		return r->back;
+	if (!len)
+		return "/";
+	while (len > 1 && path[len - 1] == '/')
+		len--;
+	while (len > 1 && path[--len] != '/')
+		;
+	return url_with_path(r, "/files", path, len, "");
+}
+
+/* ---- responses ---- */
 
 /* The token is derived from the cluster key and the user's secret.  It is
  * therefore valid on every host and across restarts, until the secret or the
@@ -104,18 +185,6 @@ static void respond_json(struct web_request *r, unsigned status)
 	api_respond(&r->base, status, "application/json", json, len + 1);
 }
 
-/* Returns the confirmation of the form that redirected here, or NULL. */
-static const char *notice_of(struct web_request *r)
-{
-	const char *done = api_request_argument(&r->base, "done");
-	const struct web_route *route;
-
-	for (route = web_routes; done && route->operation; route++)
-		if (strcmp(route->operation, done) == 0)
-			return route->done;
-	return NULL;
-}
-
 static void respond_page(struct web_request *r, unsigned status,
 			 void (*render)(struct web_page *p))
 {
@@ -124,7 +193,10 @@ static void respond_page(struct web_request *r, unsigned status,
 		.doc = r->doc,
 		.user = u ? u->name : NULL,
 		.token = u && u->rights & USER_ADMIN ? web_csrf_token(r) : NULL,
-		.notice = status == 200 ? notice_of(r) : NULL,
+		.view = view_query(r, ARRAY_SIZE(view_parameters), "&amp;"),
+		.order = view_query(r, ORDER_PARAMETERS, "&amp;"),
+		.back = status == 200 ? NULL : back_from_error(r, status),
+		.retries = status == 503 && r->route && !r->route->confirm,
 		/* Refresh on 503 too, so that the page recovers when a master
 		 * does. */
 		.refreshes = (status == 200 || status == 503) &&
@@ -133,6 +205,10 @@ static void respond_page(struct web_request *r, unsigned status,
 		.all = api_request_argument(&r->base, "all"),
 	};
 
+	web_notices_take(r, &p);
+	if (r->offers_force)
+		p.force = url_with_path(r, "/do/free", r->base.path,
+					strlen(r->base.path), "&force=true");
 	render(&p);
 	api_respond(&r->base, status, "text/html; charset=utf-8", p.html.at,
 		    p.html.len);
@@ -143,10 +219,10 @@ void web_respond(struct web_request *r)
 	web_add_security_headers(r, false);
 	if (!r->wants_html) {
 		respond_json(r, 200);
-	} else if (r->route->done) {
+	} else if (r->route->confirm) {
 		api_response_header(&r->base, "Location", "%s%cdone=%s",
 				    r->back, strchr(r->back, '?') ? '&' : '?',
-				    r->route->operation);
+				    web_notices_add(r));
 		api_respond(&r->base, 303, NULL, NULL, 0);
 	} else {
 		respond_page(r, 200, r->route->render);

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "api/request/users.h"
+#include "codec/text.h"
 #include "show/json.h"
 
 struct web {
@@ -15,6 +16,7 @@ struct web {
 	struct cluster_snapshot *snapshot; /* api/web/snapshot.h */
 	struct web_history *history;       /* api/web/history.h */
 	struct usage_counter *usage;       /* api/web/usage.h */
+	struct web_notices *notices;       /* api/web/notices.h */
 	unsigned sorts;                    /* listings that are being sorted */
 };
 
@@ -28,13 +30,10 @@ struct web_route {
 	/* For a GET route: the path and the renderer of its page, or NULL. */
 	const char *page;
 	void (*render)(struct web_page *p);
-	/* For a POST route: the confirmation shown on the next page.  Its form
-	 * is submitted to /do/OPERATION. */
-	const char *done;
+	/* For a POST route: words the result for the next page
+	 * (page_notices.h).  Its form is submitted to /do/OPERATION. */
+	bool (*confirm)(struct text *out, const json_t *doc);
 };
-
-/* Ends with an entry whose operation is NULL. */
-extern const struct web_route web_routes[];
 
 struct web_request {
 	struct api_request base;
@@ -47,7 +46,9 @@ struct web_request {
 	struct listing *listing; /* state of listing.c */
 	/* Download attempts that found the file replaced. */
 	unsigned tries;
-	const char *back;              /* where to redirect after a form */
+	const char *back;  /* the page to return to after a form, or NULL */
+	bool offers_force; /* Its error page has a form that frees pinned files.
+			    */
 	struct redaction *redaction;   /* state of redact.c */
 	struct process_lookup *lookup; /* state of processes.c */
 };
@@ -64,6 +65,15 @@ const char *web_parameter(struct web_request *r, const char *name);
  * missing.  If it is invalid, sends an error response and returns false. */
 bool web_number_parameter(struct web_request *r, const char *name, uint64_t max,
 			  uint64_t *out) MUST_CHECK;
+
+bool web_is_admin(const struct web_request *r);
+
+/* Returns the URL of the Files page of `path`, or of the Cluster page if `path`
+ * is NULL.  It keeps the request's sort order and page. */
+const char *web_page_url(struct web_request *r, const char *path);
+
+/* Sets the document's "health" to what the user may see of `health`. */
+void web_put_health(struct web_request *r, json_t *health);
 
 /* Returns the CSRF token that this user's forms must include.  Other sites
  * cannot compute it. */
@@ -87,6 +97,9 @@ void web_add_missing(json_t *missing, const char *process, const char *why);
 /* cluster.c */
 void route_cluster(struct web_request *r);
 void route_jobs(struct web_request *r);
+/* Sets the document's "jobs" to those of `path` that run, and its newest. */
+void web_put_jobs_of(struct web_request *r, const schema_job_info_array *jobs,
+		     const char *path);
 /* browse.c */
 void route_files(struct web_request *r);
 void route_download(struct web_request *r);

@@ -15,40 +15,37 @@
  */
 
 #include <errno.h>
+#include <inttypes.h>
 #include <openssl/crypto.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "api/web/history.h"
+#include "api/web/notices.h"
 #include "api/web/page.h"
+#include "api/web/page_notices.h"
 #include "api/web/request.h"
 #include "api/web/snapshot.h"
 #include "api/web/usage.h"
 
 #define BODY_LIMIT (64 << 10)
 
-const struct web_route web_routes[] = {
+static const struct web_route web_routes[] = {
 	{ "cluster", USER_READ, route_cluster, "/", page_cluster, NULL },
 	{ "jobs", USER_READ, route_jobs, NULL, NULL, NULL },
 	{ "files", USER_READ, route_files, "/files", page_files, NULL },
 	{ "download", USER_READ, route_download, "/download", NULL, NULL },
 	{ "processes", USER_ADMIN, route_processes, "/processes",
 	  page_processes, NULL },
-	{ "load", USER_ADMIN, route_load, .done = "The load job has started." },
-	{ "free", USER_ADMIN, route_free,
-	  .done = "Freed. The path may still appear as cached for a few "
-		  "seconds." },
-	{ "pin", USER_ADMIN, route_pin,
-	  .done = "Pinned. Cached data of this path is kept, or a part of it "
-		  "if it does not fit." },
-	{ "unpin", USER_ADMIN, route_pin, .done = "Unpinned." },
-	{ "persist", USER_ADMIN, route_persist,
-	  .done = "Persisting has started and continues in the background." },
-	{ "cancel", USER_ADMIN, route_cancel,
-	  .done = "The job was cancelled." },
+	{ "load", USER_ADMIN, route_load, .confirm = confirm_load },
+	{ "free", USER_ADMIN, route_free, .confirm = confirm_free },
+	{ "pin", USER_ADMIN, route_pin, .confirm = confirm_pin },
+	{ "unpin", USER_ADMIN, route_pin, .confirm = confirm_unpin },
+	{ "persist", USER_ADMIN, route_persist, .confirm = confirm_persist },
+	{ "cancel", USER_ADMIN, route_cancel, .confirm = confirm_cancel },
 	{ "log-level", USER_ADMIN, route_log_level,
-	  .done = "The level is set until the process restarts." },
+	  .confirm = confirm_log_level },
 	{ 0 },
 };
 
@@ -67,7 +64,7 @@ static const struct web_route *find_route(const char *path)
 
 	for (route = web_routes; route->operation; route++)
 		if ((json && strcmp(json, route->operation) == 0) ||
-		    (form && route->done &&
+		    (form && route->confirm &&
 		     strcmp(form, route->operation) == 0) ||
 		    (route->page && strcmp(path, route->page) == 0))
 			return route;
@@ -189,7 +186,7 @@ static void on_authenticated(struct api_request *req, int code)
 		web_refuse(r, 403, "user %s does not have the \"%s\" right",
 			   req->user->name,
 			   r->route->right == USER_ADMIN ? "admin" : "read");
-	} else if (r->route->done) {
+	} else if (r->route->confirm) {
 		begin_action(r);
 	} else {
 		r->route->serve(r);
@@ -206,7 +203,15 @@ static bool serve_asset(struct web_request *r)
 			continue;
 		r->base.operation = "asset";
 		web_add_security_headers(r, false);
-		api_response_header(&r->base, "Cache-Control", "max-age=600");
+		if (strcmp(a->path, PAGE_NOTICE_ASSET) == 0)
+			api_response_header(
+				&r->base, "Set-Cookie",
+				"acached-notice=%" PRIu64
+				"; Max-Age=60; HttpOnly; SameSite=Strict",
+				loop_now_ms(r->web->api->loop));
+		else
+			api_response_header(&r->base, "Cache-Control",
+					    "max-age=600");
 		api_respond(&r->base, 200, a->type, mem_str(a->text),
 			    strlen(a->text));
 		return true;
@@ -244,7 +249,7 @@ static void web_serve(void *state, struct http_exchange *ex)
 		return;
 	}
 	req->operation = r->route->operation;
-	if (is_post == (r->route->done != NULL)) {
+	if (is_post == (r->route->confirm != NULL)) {
 		users_authenticate(req, on_authenticated);
 		return;
 	}
@@ -262,6 +267,7 @@ static void *web_open(struct api *api, const struct http *server ATTR_UNUSED,
 	web->snapshot = web_snapshot_new(api);
 	web->history = web_history_new(api);
 	web->usage = usage_counter_new(api);
+	web->notices = web_notices_new();
 	return web;
 }
 

@@ -48,6 +48,7 @@ static const char style[] =
 	"section>p{margin:10px 0 0}"
 	".alone{max-width:620px;margin:64px auto;padding:28px 32px;"
 	"overflow-wrap:anywhere}"
+	".alone .actions{margin-top:20px}"
 	".pair{display:grid;grid-template-columns:1fr 1fr;gap:0 16px}"
 	".tiles{display:grid;grid-template-columns:repeat(4,1fr);gap:16px;"
 	"margin:0 0 16px}"
@@ -147,6 +148,7 @@ static const char icon[] =
 
 const struct web_asset page_assets[] = {
 	{ "/style.css", "text/css", style },
+	{ PAGE_NOTICE_ASSET, "text/css", "" },
 	{ "/icon.svg", "image/svg+xml", icon },
 	{ 0 },
 };

@@ -138,9 +138,17 @@ def test_forms_work_in_chromium(web, chromium):
     press("Unpin", "Unpinned")
     assert web.entry(path)["rules"] == {}
 
+    web.c.fs("load", "/s/form")
     visit(chromium, "/files?path=/s/form", "summary")
     chromium.click("summary")
-    press("Evict this directory from the cache", "Freed")
+    press("Evict this directory from the cache", "Freed 1 file")
+    chromium.click(".sorts td a")
+    wait_for("the file",
+             lambda: chromium.texts("h1") == ["Files / s / form / f"], 30)
+    for step in ("back", "refresh"):
+        chromium.call(step)
+        assert chromium.texts("h1") == ["Files / s / form"]
+        assert chromium.texts("[role=status]") == []
 
     job = slow_job(web.c)
     visit(chromium, "/?still", "#jobs form")

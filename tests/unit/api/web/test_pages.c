@@ -10,6 +10,7 @@
 
 #include "api/web/page.h"
 #include "api/web/totals.h"
+#include "show/health.h"
 
 static void assert_renders(const char *json, const char *template,
 			   const char *want)
@@ -144,9 +145,30 @@ static void lost_workers_add_no_capacity(void **state ATTR_UNUSED)
 	json_decref(workers);
 }
 
+static void faults_name_no_path_to_ordinary_users(void **state ATTR_UNUSED)
+{
+	static const char *const faults[] = {
+		"leader_unfit",    "worker_cut_off",    "pin_evicted",
+		"persist_stalled", "storage_throttled", "storage_failing",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(faults); i++) {
+		json_t *all = json_pack("{s:[{s:s, s:s}]}", "reasons", "fault",
+					faults[i], "text", "/secret");
+		json_t *shown = health_json_without_paths(all);
+		char *text = json_dumps(shown, 0);
+
+		assert_null(strstr(text, "secret"));
+		free(text);
+		json_decref(shown);
+		json_decref(all);
+	}
+}
+
 TEST_MAIN(TEST(every_format_escapes_markup),
 	  TEST(names_are_escaped_in_text_and_exact_in_links),
 	  TEST(numbers_are_formatted_readably),
 	  TEST(each_kind_of_request_has_its_price),
 	  TEST(unhealthy_workers_are_listed_first),
+	  TEST(faults_name_no_path_to_ordinary_users),
 	  TEST(lost_workers_add_no_capacity))
