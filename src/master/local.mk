@@ -47,6 +47,7 @@ libmaster_a_SOURCES += %D%/jobs/kind.h
 libmaster_a_SOURCES += %D%/jobs/load.c
 libmaster_a_SOURCES += %D%/jobs/load_metadata.c
 libmaster_a_SOURCES += %D%/jobs/load_targets.c %D%/jobs/load_targets.h
+libmaster_a_SOURCES += %D%/jobs/remedy.c
 libmaster_a_SOURCES += %D%/jobs/unreported.c %D%/jobs/unreported.h
 
 libmaster_a_SOURCES += %D%/journal/recover_alone.c
@@ -296,6 +297,7 @@ libmaster_a_SOURCES += %D%/workers/preload_state.h
 libmaster_a_SOURCES += %D%/workers/preloader.c %D%/workers/preloader.h
 libmaster_a_SOURCES += %D%/workers/replica_needs.c %D%/workers/replica_needs.h
 libmaster_a_SOURCES += %D%/workers/replica_queue.c %D%/workers/replica_queue.h
+libmaster_a_SOURCES += %D%/workers/replica_surplus.c %D%/workers/replica_surplus.h
 libmaster_a_SOURCES += %D%/workers/replicator.c %D%/workers/replicator.h
 libmaster_a_SOURCES += %D%/workers/report_pacer.c %D%/workers/report_pacer.h
 libmaster_a_SOURCES += %D%/workers/reports.c %D%/workers/reports.h

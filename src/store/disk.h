@@ -698,6 +698,9 @@ void tail_open(struct dir *d);
 struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
 				struct list *gone);
 void tail_remove(struct entry *tail, struct list *gone);
+/* The work of store_drop_range(), on a disk thread. */
+int tail_drop_range(struct store *s, uint64_t file, uint64_t from,
+		    uint64_t end);
 
 /* residency.c: for any thread that uses the entry. */
 enum residency { RESIDENT, NOT_RESIDENT, RESIDENCY_UNKNOWN };

@@ -35,6 +35,7 @@ libstore_a_SOURCES += %D%/eviction/recency.c
 libstore_a_SOURCES += %D%/eviction/rules.c
 libstore_a_SOURCES += %D%/eviction/space.c
 libstore_a_SOURCES += %D%/eviction/tail.c
+libstore_a_SOURCES += %D%/eviction/trim.c
 libstore_a_SOURCES += %D%/eviction/use.c
 libstore_a_SOURCES += %D%/pool/claims.c %D%/pool/claims.h
 libstore_a_SOURCES += %D%/pool/pool_list.c %D%/pool/pool_list.h

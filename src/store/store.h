@@ -254,7 +254,9 @@ bool store_note_read(struct store *s, uint64_t file, uint64_t offset,
 /* A program still has the file open or mapped, and its reads are invisible.
  * Repeat this several times within store_idle_ms(). */
 bool store_note_still_open(struct store *s, uint64_t file);
-/* A load wants the file, so it no longer yields as a preloaded one does. */
+/* The present time, as `load` of a fill needs it.  It is never 0. */
+uint64_t store_now_ms(const struct store *s);
+/* A load wants the file, so it does not yield to the load's other files. */
 void store_note_load(struct store *s, uint64_t file);
 /* `req` describes the file as for a fill, with the range that was read. */
 void store_note_use(struct store *s, const struct store_req *req);
@@ -362,6 +364,14 @@ uint64_t store_drop(struct store *s, uint64_t file);
  * granted, or -EBUSY while it is in use. */
 void store_drop_range(struct store *s, struct store_req *req,
 		      store_done_fn done);
+
+/* Forgets the `req->len` blocks of a file whose indexes, of type uint32_t, are
+ * in `req->buf`.  Unlike store_drop_range(), it also works on a file that is
+ * granted or in use, by copying the other blocks.  The result is 0, -ENOENT,
+ * -EOPNOTSUPP if jobs share the disk, or an error after which a retry may
+ * succeed, such as -ENOSPC if there is no room for the copy. */
+void store_drop_blocks(struct store *s, struct store_req *req,
+		       store_done_fn done);
 
 struct store_file_state {
 	uint64_t size, present; /* bytes */

@@ -228,6 +228,7 @@ enum local_replica {
  *
  * There is one result for each item.  `error` is 0 or the negated error code.
  * If the file is `complete`, `blocks` counts the whole blocks that are cached.
+ * If not, a job may get the cause and a remedy in `message` without an `error`.
  *
  * A preload has an offset in `preload` for each item.  The worker then loads
  * only LOAD_REQUEST_BYTES from there, and only into free or idle space.
@@ -278,13 +279,18 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
  *
  * A request may have `moved` instead: files whose blocks are all on their homes
  * in the set of `epoch`.  The worker drops only the blocks of other homes, or
- * fails with ERR_WRONG_EPOCH.  Releases up to 0.8.0 drop nothing. */
+ * fails with ERR_WRONG_EPOCH.  Releases up to 0.8.0 drop nothing.
+ *
+ * Besides `ids`, it may have surplus `blocks` of other files, each list in
+ * ascending order.  The reply does not count them.  Release 0.9.0 keeps them.
+ */
 #define DROP_REQUEST(F)     \
 	F(u64_array, ids)   \
 	F(bool, stale)      \
 	F(u32, cause)       \
 	F(u64_array, moved) \
-	F(u64, epoch)
+	F(u64, epoch)       \
+	F(block_list_array, blocks)
 #define DROP_REPLY(F) \
 	F(u64, files) \
 	F(u64, bytes)

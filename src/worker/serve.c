@@ -44,7 +44,10 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 			history_note_drop(&w->fetcher, req->ids.at[i], why);
 		file_drop(&w->fetcher, req->ids.at[i]);
 	}
-	rpc_reply(call, &reply);
+	if (req->blocks.n)
+		serve_drop_blocks(&w->replicas, call, req->blocks, &reply);
+	else
+		rpc_reply(call, &reply);
 }
 
 /* The leader asks about deleted and replaced files, but not unmounted ones. */

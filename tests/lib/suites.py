@@ -49,6 +49,7 @@ CI_MODULES = (
     "cache/test_partial_pins.py",
     "gateways/test_web_ui_forms.py",
     "gateways/test_web_ui_s3.py",
+    "cache/test_loads_in_a_row.py",
     "jobs/test_run*.py",
     "metadata/test_auto_sync.py",
     "metadata/test_missing_names.py",

@@ -91,7 +91,6 @@ struct retain {
 	struct list preloaded, on_trial;
 	uint64_t trial_bytes;
 	uint64_t now;
-	uint64_t load, load_began; /* the latest load */
 	struct reuse reuse;
 	struct trees trees;
 	struct window window;
@@ -342,7 +341,7 @@ static struct limits retain_limits(const struct retain *r,
 		retain_overtaken_before(r, need->id, need->place);
 	if (need->load)
 		before[RANK_OVERTAKEN] =
-			MAX(before[RANK_OVERTAKEN], r->load_began);
+			MAX(before[RANK_OVERTAKEN], need->load);
 	else if (r->window.size)
 		before[RANK_TRIED] = before[RANK_OLD] =
 			window_horizon(&r->window);
@@ -412,10 +411,6 @@ static struct evict_node *retain_victim(struct evictor *e,
 		window_note_full(&r->window, retain_bytes(r));
 	if (!after)
 		retain_find_idle(r, need->now_ms);
-	if (need->load > r->load) {
-		r->load = need->load;
-		r->load_began = r->now;
-	}
 	l = retain_limits(r, need);
 	for (enum rank rank = n ? retain_rank(r, n, &l) : RANK_IDLE;
 	     rank < RANK_KEPT; rank++, n = NULL)

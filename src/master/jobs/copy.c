@@ -216,7 +216,9 @@ static void report_source_kept(struct copy_job *c, uint64_t source, int code,
 	    namespace_path(tree(c), v.id, path, sizeof(path)) < 0)
 		return; /* it is gone anyway */
 	err_set(&err, code, "%s was not removed: %s", path, why);
-	job_keep_error(&c->job, code, err.msg);
+	job_keep_error_with(&c->job, code, err.msg,
+			    "compare it with the destination, and then move or "
+			    "remove it with `acached fs`");
 	c->job.files_failed++;
 }
 
@@ -438,7 +440,7 @@ static void end_entries(struct copy_job *c)
 	}
 	if (!job->err.code && job->files_done < job->files) {
 		job->left_out += job->files - job->files_done;
-		job_keep_error(job, -ENOENT,
+		job_keep_error(job, -ESTALE,
 			       "files were removed or renamed before they were "
 			       "copied");
 	}

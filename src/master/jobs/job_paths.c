@@ -43,9 +43,10 @@ static void on_silence(struct timer *t)
 	if (namespace_job_part(tree(p), job->id, &place, &part) != -EAGAIN)
 		return;
 	job->err.code = 0;
-	job_keep_error(job, -ETIMEDOUT,
-		       "the command ended before it had sent the whole list; "
-		       "run it again");
+	job_keep_error_with(
+		job, -ETIMEDOUT,
+		"the command ended before it had sent the whole list",
+		"run it again");
 	job_cancel(job);
 }
 

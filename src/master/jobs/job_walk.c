@@ -336,9 +336,8 @@ void job_walk_read_renames(struct job_walk *w)
 		return;
 	w->cursor = rename_log_now(tree(w));
 	w->job->left_out++;
-	job_keep_error(
-		w->job, -ESTALE,
-		"too many entries were renamed at once: run the job again");
+	job_keep_error(w->job, -ESTALE,
+		       "too many entries were renamed at once");
 }
 
 /* Returns false unless the next renamed entry was missed, and the owner reaches
@@ -458,9 +457,10 @@ static void leave_out_forbidden(struct job_walk *w, const struct inode_view *v)
 	struct err why;
 
 	w->job->left_out++;
-	if (w->job->err.code ||
-	    namespace_path(tree(w), v->id, path, sizeof(path)) < 0)
+	if (w->job->err.code)
 		return;
+	if (namespace_path(tree(w), v->id, path, sizeof(path)) < 0)
+		strcpy(path, "an entry with a very long path");
 	err_set(&why, -EACCES, "%s: %s", path, err_text(-EACCES));
 	job_keep_error(w->job, -EACCES, why.msg);
 }

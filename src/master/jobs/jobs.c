@@ -258,12 +258,6 @@ void job_work_end(struct running_job *job)
 	job_schedule(job);
 }
 
-void job_keep_error(struct running_job *job, int code, const char *text)
-{
-	if (!job->err.code)
-		err_set(&job->err, code, "%s", text);
-}
-
 void job_keep_found(struct running_job *job)
 {
 	job->jobs->found[job->id % JOBS_FOUND] =

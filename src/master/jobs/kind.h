@@ -127,8 +127,13 @@ void job_cancel(struct running_job *job);
 void job_work_begin(struct running_job *job);
 void job_work_end(struct running_job *job);
 
-/* Records the job's error, unless it already has one. */
-void job_keep_error(struct running_job *job, int code, const char *text);
+/* Records the job's error, unless it already has one.  The message is `cause`,
+ * followed by the usual remedy for `code`.  With ERR_NOT_ADMITTED, `cause` must
+ * include the remedy. */
+void job_keep_error(struct running_job *job, int code, const char *cause);
+/* The same with another remedy, or with none if it is NULL. */
+void job_keep_error_with(struct running_job *job, int code, const char *cause,
+			 const char *remedy);
 
 /* Records what the listings of the job's walk have found so far, for
  * jobs_found(). */

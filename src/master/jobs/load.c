@@ -27,11 +27,14 @@
  */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "base/size.h"
+#include "core/namespace/policy/rules.h"
 #include "master/jobs/job_file.h"
+#include "master/jobs/job_owner.h"
 #include "master/jobs/job_walk.h"
 #include "master/jobs/load_targets.h"
 #include "master/jobs/unreported.h"
@@ -80,17 +83,67 @@ static struct load_job *load_of(const struct load_file *f)
 
 /* After all workers have replied. */
 
+/* Puts the file's path before `text`, unless a rename has hidden it from the
+ * job's owner.  Only the job's first error is worth that. */
+static const char *file_message(const struct load_file *f, const char *text,
+				struct err *room)
+{
+	const struct load_job *l = load_of(f);
+	const struct namespace *ns = journal_namespace(l->job.jobs->o.journal);
+	char path[ACCESS_PATH_BYTES];
+	ssize_t len;
+
+	if (l->job.err.code)
+		return text;
+	len = namespace_path(ns, f->file.entry, path, sizeof(path));
+	if (len <= 0 ||
+	    job_owner_check_path(l->walk.owner, ns,
+				 (schema_bytes){ path, (size_t)len }))
+		strcpy(path, "a file");
+	err_set(room, ERR_NOT_ADMITTED, "%s: %s", path, text);
+	return room->msg;
+}
+
+/* A worker of release 0.9.0 gives no reason. */
+static void file_refused(struct load_file *f, const struct load_outcome *o)
+{
+	struct err room;
+	const char *text = file_message(
+		f,
+		o->message[0] ? o->message
+			      : "a worker did not cache the whole file; "
+				"`acached fs explain` gives the reason",
+		&room);
+
+	if (o->full && f->file.job->room)
+		job_file_end(&f->file, ERR_NOT_ADMITTED, text);
+	else
+		job_file_try_later(&f->file, ERR_NOT_ADMITTED, text);
+}
+
+static void file_lost(struct load_file *f)
+{
+	const struct load_job *l = load_of(f);
+	const char *text =
+		"it was loaded, but is no longer cached, because it was "
+		"evicted or freed, or a worker was lost; load it again, and "
+		"use `acached fs pin` if other jobs fill the cache";
+	struct rules rules;
+	struct err room;
+
+	if (!namespace_rules(journal_namespace(l->job.jobs->o.journal),
+			     f->file.entry, &rules) &&
+	    rules.max && rules.max < l->copies)
+		text = "its policy allows fewer replicas than the load has "
+		       "made; lower --replication, or raise the limit with "
+		       "`acached fs setReplication --max`";
+	job_file_end(&f->file, ERR_NOT_ADMITTED, file_message(f, text, &room));
+}
+
 static void file_loaded(struct load_file *f, const struct load_outcome *o)
 {
-	struct running_job *job = f->file.job;
-
-	if (o->full && job->room) {
-		job_file_end(&f->file, -ENOSPC, "the cache is full");
-	} else if (!o->complete) {
-		/* A file that has just changed is cached by the next attempt.
-		 */
-		job_file_try_later(&f->file, ERR_NOT_ADMITTED,
-				   "a worker did not cache the whole file");
+	if (!o->complete) {
+		file_refused(f, o);
 	} else if (!f->copying && load_of(f)->copies > 1) {
 		f->copying = true;
 		job_file_try(&f->file);
@@ -114,8 +167,7 @@ static void file_checked(struct load_file *f, const struct load_outcome *o)
 	if (o->complete) {
 		job_file_end(&f->file, 0, NULL);
 	} else if (f->reloaded || (!l->unmet && l->reloads >= most)) {
-		job_file_end(&f->file, -ENOSPC,
-			     "a file that was loaded is no longer cached");
+		file_lost(f);
 	} else {
 		f->was_unmet = l->unmet > 0;
 		l->unmet -= f->was_unmet;
@@ -206,7 +258,11 @@ static void report_full(struct load_job *l, uint64_t room)
 	snprintf(text, sizeof(text),
 		 "the workers have space for %s, but the files need %s%s", has,
 		 takes, l->partial_listing ? " or more" : "");
-	job_keep_error(&l->job, -ENOSPC, text);
+	job_keep_error_with(
+		&l->job, -ENOSPC, text,
+		l->copies > 1 ? "lower --replication, load fewer files, or add "
+				"cache space"
+			      : "load fewer files, or add cache space");
 }
 
 /* Reserves space for a file.  Returns false if it does not fit. */

@@ -29,7 +29,7 @@ static bool is_awaited(const struct unreported_file *f, const struct workers *w)
 	    k->heartbeats >= f->heartbeats + HEARTBEATS_AWAITED)
 		return false;
 	if (f->blocks &&
-	    held_blocks_count(&known->blocks, f->file, f->worker) >= f->blocks)
+	    held_blocks_of(&known->blocks, f->file, f->worker).n >= f->blocks)
 		return false;
 	return !holders_is_complete(&known->holders, f->file, f->worker);
 }

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 
 #define IDS_PER_CALL     1000
+#define BLOCKS_PER_CALL  16384
 #define SLICE            2000 /* inodes visited per loop iteration */
 #define SENT_PER_SLICE   32   /* calls */
 #define CALLS_PER_WORKER 4    /* unfinished ones, on average */
@@ -32,6 +33,11 @@ struct drop_batch {
 	bool replicas;       /* It is a `drop_replicas` call instead. */
 	size_t n;
 	uint64_t ids[IDS_PER_CALL];
+	/* The lists of single blocks, which point into `blocks`.  Both are NULL
+	 * if there are none. */
+	struct block_list *lists;
+	uint32_t *blocks;
+	size_t n_lists, n_blocks;
 };
 
 static void on_drop_slice(struct task *task);
@@ -54,6 +60,8 @@ static void end_batch(struct drop_batch *b, int code)
 		d->failed_worker = b->worker;
 		d->err = b->pending.err;
 	}
+	free(b->lists);
+	free(b->blocks);
 	free(b);
 	schedule_slice(d);
 }
@@ -109,7 +117,8 @@ static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 static void call_worker(struct drop_batch *b, struct known_worker *k)
 {
 	struct drop_request req = { .cause = b->d->cause,
-				    .epoch = b->d->moved_epoch };
+				    .epoch = b->d->moved_epoch,
+				    .blocks = { b->lists, b->n_lists } };
 
 	*(req.epoch ? &req.moved : &req.ids) =
 		(schema_u64_array){ b->ids, b->n };
@@ -180,7 +189,7 @@ static void queue_batch(struct drop_batch *b)
 	list_push_back(&b->d->unsent, &b->link);
 }
 
-static void add_to_batch(struct drop_below *d, uint32_t worker, uint64_t id)
+static struct drop_batch *filling_batch(struct drop_below *d, uint32_t worker)
 {
 	struct drop_batch *b = map_get(&d->filling, worker);
 
@@ -191,9 +200,35 @@ static void add_to_batch(struct drop_below *d, uint32_t worker, uint64_t id)
 		list_init(&b->retry.link);
 		map_put(&d->filling, worker, b);
 	}
+	return b;
+}
+
+static void add_to_batch(struct drop_below *d, uint32_t worker, uint64_t id)
+{
+	struct drop_batch *b = filling_batch(d, worker);
+
 	b->ids[b->n++] = id;
 	if (b->n == IDS_PER_CALL)
 		queue_batch(map_remove(&d->filling, worker));
+}
+
+void drop_choice_add_block(struct drop_choice *c, uint32_t worker,
+			   uint32_t block)
+{
+	struct drop_batch *b = filling_batch(c->d, worker);
+
+	if (!b->lists) {
+		b->lists = mem_array(IDS_PER_CALL, sizeof(*b->lists));
+		b->blocks = mem_array(BLOCKS_PER_CALL, sizeof(*b->blocks));
+	}
+	if (!b->n_lists || b->lists[b->n_lists - 1].id != c->file)
+		b->lists[b->n_lists++] = (struct block_list){
+			.id = c->file, .blocks.at = b->blocks + b->n_blocks
+		};
+	b->lists[b->n_lists - 1].blocks.n++;
+	b->blocks[b->n_blocks++] = block;
+	if (b->n_lists == IDS_PER_CALL || b->n_blocks == BLOCKS_PER_CALL)
+		queue_batch(map_remove(&c->d->filling, worker));
 }
 
 static void note_dropped(struct drop_below *d, uint64_t file)
@@ -313,7 +348,9 @@ static void on_drop_slice(struct task *task)
 	struct list *link;
 
 	d->posted = false;
-	for (unsigned i = 0; i < SLICE && may_walk(d); i++) {
+	choice.d = d;
+	for (choice.cost = 0; choice.cost < SLICE && may_walk(d);
+	     choice.cost++) {
 		choice.n = 0;
 		if (!(d->choose ? d->choose : choose_below)(d, &choice))
 			end_walk(d);

@@ -170,11 +170,12 @@ uint64_t held_blocks_bytes(struct held_blocks *h, const struct holders *holders,
 	return bytes;
 }
 
-size_t held_blocks_count(const struct held_blocks *h, uint64_t file,
-			 uint32_t worker)
+schema_u32_array held_blocks_of(const struct held_blocks *h, uint64_t file,
+				uint32_t worker)
 {
 	const struct block_holder *w = map_get(&h->workers, worker);
 	const struct whole_blocks *blocks = w ? map_get(&w->files, file) : NULL;
 
-	return blocks ? blocks->n : 0;
+	return blocks ? (schema_u32_array){ blocks->at, blocks->n }
+		      : (schema_u32_array){ 0 };
 }

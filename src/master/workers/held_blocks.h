@@ -24,10 +24,10 @@ void held_blocks_apply(struct held_blocks *h, const struct holders *holders,
 		       const struct holds_request *report);
 void held_blocks_remove_worker(struct held_blocks *h, uint32_t worker);
 
-/* The number of whole blocks that a worker has reported for a partly cached
- * file. */
-size_t held_blocks_count(const struct held_blocks *h, uint64_t file,
-			 uint32_t worker);
+/* The whole blocks that a worker has reported for a partly cached file.  They
+ * are valid until its next report. */
+schema_u32_array held_blocks_of(const struct held_blocks *h, uint64_t file,
+				uint32_t worker);
 
 struct held_file_size {
 	uint64_t id, length, block_size;

@@ -286,6 +286,11 @@ static void file_place(struct load_stream *s, struct file_load *file)
 	}
 }
 
+static bool file_has_failed(const struct file_load *file)
+{
+	return file->err && file->err->code;
+}
+
 /* Whether the file's parts are still those that the current epoch gives it. */
 static bool file_is_placed(struct load_stream *s, struct load_part *asking)
 {
@@ -295,7 +300,7 @@ static bool file_is_placed(struct load_stream *s, struct load_part *asking)
 
 	if (asking->epoch == d->workers->epoch)
 		return true;
-	if (file->err || find_homes(s, file) != file->n_parts)
+	if (file_has_failed(file) || find_homes(s, file) != file->n_parts)
 		return false;
 	for (i = 0; i < file->n_parts; i++)
 		if (get_worker(d, file->parts[i].worker)->mark !=
@@ -341,8 +346,10 @@ static void part_finish(struct load_stream *s, struct load_part *part,
 {
 	struct file_load *file = part->file;
 
-	if (result->code && !file->err) {
-		file->err = mem_alloc(sizeof(*file->err));
+	if (result->code ? !file_has_failed(file)
+			 : result->message.len && !file->err) {
+		if (!file->err)
+			file->err = mem_alloc(sizeof(*file->err));
 		if (result->message.len)
 			err_set(file->err, result->code, "%.*s",
 				(int)result->message.len, result->message.ptr);

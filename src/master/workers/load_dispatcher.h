@@ -69,7 +69,7 @@ struct file_load {
 	bool is_outdated; /* the set has changed since it was placed */
 	uint32_t n_parts, unanswered, fetched;
 	struct load_part *parts;
-	struct err *err; /* the first failure, or NULL */
+	struct err *err; /* as in struct load_outcome, or NULL */
 };
 
 struct load_outcome {
@@ -77,6 +77,7 @@ struct load_outcome {
 	 * version no longer exists.  -ECANCELED: the stream was cancelled, or a
 	 * worker was lost. */
 	int code;
+	/* Without a failure: why a worker has refused the file, or "". */
 	const char *message;
 	bool complete;    /* every worker has all its blocks */
 	bool full;        /* a worker has no space for them */

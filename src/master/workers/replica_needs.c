@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "core/namespace/policy/rules.h"
+#include "master/workers/replica_surplus.h"
 #include "runtime/loop/timeout.h"
 
 #define VERSIONS_MAX 64
@@ -130,10 +131,10 @@ static bool has_duplicates(const struct need_context *c,
 		blocks +=
 			census->at[i].complete
 				? need->blocks
-				: MAX(1,
-				      held_blocks_count(
-					      &c->workers->o.reports->blocks,
-					      need->id, census->at[i].worker));
+				: MAX(1, held_blocks_of(
+						 &c->workers->o.reports->blocks,
+						 need->id, census->at[i].worker)
+						 .n);
 	return blocks > need->blocks * MAX(1, need->min);
 }
 
@@ -194,6 +195,20 @@ static bool lacks_a_zone(const struct need_context *c,
 	return possible > have;
 }
 
+/* Whether some block has more replicas than a policy allows.  Missing replicas
+ * come first. */
+static bool has_surplus(const struct need_context *c,
+			const struct replica_need *need,
+			const struct replica_census *census)
+{
+	struct replica_range range;
+
+	if (!need->max || census->reachable <= need->max)
+		return false;
+	range = replica_range_of(c->workers, need->id, need->blocks);
+	return range.most > need->max && range.fewest >= need->min;
+}
+
 struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
 {
 	struct replica_need need = { .kind = NEED_NOTHING, .blocks = 1 };
@@ -218,12 +233,15 @@ struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
 	take_census(c, &need, &census);
 	if (need.source && !census.has_live_replica)
 		need.kind = NEED_EVACUATION;
+	/* A spread file has no complete replica, however many blocks it has. */
+	else if (need.blocks > 1 && has_surplus(c, &need, &census))
+		need.kind = NEED_FEWER_REPLICAS;
 	else if (need.replicas < need.min || lacks_a_zone(c, &need, &census))
 		need.kind = NEED_MORE_REPLICAS;
 	else if (may_move(c, &need, &census, totals.block_size) &&
 		 lacks_a_home(c, &need, &census))
 		need.kind = NEED_MOVE_HOME;
-	else if (need.max && census.reachable > need.max && need.blocks == 1)
+	else if (need.blocks == 1 && has_surplus(c, &need, &census))
 		need.kind = NEED_FEWER_REPLICAS;
 	else if (need.home && has_duplicates(c, &need, &census))
 		need.is_at_home = true;
@@ -272,22 +290,4 @@ unsigned replica_need_former_homes(const struct need_context *c,
 			out[i] = out[--n];
 	}
 	return n;
-}
-
-/* Keeps the replicas that come first in the placement order, because clients
- * ask those workers first. */
-unsigned replica_need_surplus(const struct need_context *c,
-			      const struct replica_need *need,
-			      uint32_t out[REPLICAS_MAX])
-{
-	const struct worker_set set = workers_set(c->workers);
-	const unsigned n = placement_spread(
-		&set, (struct block_id){ .file = need->id }, out, REPLICAS_MAX);
-	unsigned kept = 0, surplus = 0;
-
-	for (unsigned i = 0; i < n; i++)
-		if (holders_is_complete(holders_of(c), need->id, out[i]) &&
-		    ++kept > need->max)
-			out[surplus++] = out[i];
-	return surplus;
 }

@@ -56,9 +56,3 @@ uint64_t replica_need_bytes_to_move(const struct need_context *c,
 unsigned replica_need_former_homes(const struct need_context *c,
 				   const struct replica_need *need,
 				   uint32_t out[FILE_HOLDERS_MAX]);
-
-/* For NEED_FEWER_REPLICAS: lists the workers that should drop the file, and
- * returns their number. */
-unsigned replica_need_surplus(const struct need_context *c,
-			      const struct replica_need *need,
-			      uint32_t out[REPLICAS_MAX]);

@@ -16,6 +16,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
+#include "master/workers/replica_surplus.h"
 
 #define SLICE          1000 /* blocks per step of a loop iteration */
 #define POSTPONE_MS    60000
@@ -375,7 +376,8 @@ static bool next_surplus(struct drop_below *d, struct drop_choice *out)
 	if (lane_take(q, &q->surplus, NEED_FEWER_REPLICAS, &need, &cost)) {
 		slot_set_add(&q->dropping, (uint32_t)need.id);
 		out->file = need.id;
-		out->n = replica_need_surplus(&q->context, &need, out->workers);
+		replica_surplus_choose(q->context.workers, need.blocks,
+				       need.max, out);
 	}
 	return true;
 }

@@ -180,10 +180,8 @@ static void range_cut_locked(struct entry *e, uint64_t from, uint64_t end,
 	cut_end_locked(e, on_disk);
 }
 
-static ssize_t drop_range_work(struct task *t)
+int tail_drop_range(struct store *s, uint64_t file, uint64_t from, uint64_t end)
 {
-	const struct store_req *req = container_of(t, struct store_req, task);
-	struct store *s = req->store;
 	struct list gone;
 	struct entry *e;
 	int rv = 0;
@@ -192,7 +190,7 @@ static ssize_t drop_range_work(struct task *t)
 		return -EOPNOTSUPP;
 	list_init(&gone);
 	mutex_lock(&s->mutex);
-	e = map_get(&s->files, req->file);
+	e = map_get(&s->files, file);
 	if (!e) {
 		rv = -ENOENT;
 	} else if (!e->may_cut) {
@@ -202,12 +200,20 @@ static ssize_t drop_range_work(struct task *t)
 	} else {
 		assert(!e->grants && !e->cut_at);
 		e->users++;
-		range_cut_locked(e, req->offset, req->offset + req->len, &gone);
+		range_cut_locked(e, from, end, &gone);
 		dir_put_locked(e, &gone);
 	}
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
 	return rv;
+}
+
+static ssize_t drop_range_work(struct task *t)
+{
+	const struct store_req *req = container_of(t, struct store_req, task);
+
+	return tail_drop_range(req->store, req->file, req->offset,
+			       req->offset + req->len);
 }
 
 void store_drop_range(struct store *s, struct store_req *req,

@@ -25,6 +25,11 @@ uint64_t use_now_ms(const struct store *s)
 	return USE_AGE_MAX + 1 + clock_now_ms();
 }
 
+uint64_t store_now_ms(const struct store *s)
+{
+	return use_now_ms(s);
+}
+
 uint64_t store_idle_ms(const struct store *s)
 {
 	return s->idle_ms;
@@ -188,7 +193,7 @@ void store_note_load(struct store *s, uint64_t file)
 
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
-	if (e && e->purpose == STORE_FOR_PRELOAD)
+	if (e)
 		use_entry_locked(e, 0, 0);
 	mutex_unlock(&s->mutex);
 }

@@ -70,7 +70,7 @@ struct fetch {
 	/* The file is new here, and cached only as a stand-in for its home. */
 	bool is_stand_in_copy;
 	bool was_offered_again; /* to the store */
-	uint64_t load;          /* number of the load that needs it, or 0 */
+	uint64_t load;          /* when the load that needs it began, or 0 */
 	enum outcome outcome;   /* in FETCH_KEPT: why the range is not cached */
 	/* When `outcome` expires; 0 unless the range is only in memory. */
 	uint64_t kept_until_ms;

@@ -11,9 +11,9 @@
  * it first (preload_room.h).
  *
  * Failures: a fetch error becomes the result.  If a fetched range is not
- * cached, the load ends and is reported as incomplete.  If the reason is that
- * the file has just changed, a job gets -EAGAIN instead, so that it waits
- * longer.
+ * cached, the load ends and is reported as incomplete, to a job with the
+ * reason.  If the file has just changed, a job gets -EAGAIN instead, so that it
+ * waits longer.
  */
 
 #include <errno.h>
@@ -32,6 +32,7 @@ struct file_load {
 	uint64_t end;
 	uint64_t reserved; /* by a preload */
 	uint64_t fetched;
+	uint64_t began_ms; /* from load_begin(); 0 for a preload */
 	bool complete;
 	struct job_limit *limit; /* NULL: no limit */
 	struct job_limit_wait turn;
@@ -64,7 +65,7 @@ static void loader_end(struct file_load *l, const struct file_loaded *loaded)
 	if (is_preload(l))
 		preload_room_release(loads, l->reserved);
 	else
-		load_end(loads);
+		load_end(loads, l->order->job);
 	throttle_release(loads, &l->yielding);
 	if (l->limit)
 		job_limit_put(&loads->limits, l->limit);
@@ -104,7 +105,7 @@ static bool load_is_too_early(const struct file_load *l)
 
 static void load_answer(struct file_load *l)
 {
-	const struct file_loaded loaded = {
+	struct file_loaded loaded = {
 		.length = l->file->length,
 		.fetched = l->fetched,
 		.complete = l->complete,
@@ -112,16 +113,20 @@ static void load_answer(struct file_load *l)
 	};
 	struct err err;
 
-	if (l->complete || !l->order->job || !load_is_too_early(l)) {
+	if (l->complete || !l->order->job) {
 		loader_end(l, &loaded);
-		return;
+	} else if (load_is_too_early(l)) {
+		err_set(&err, -EAGAIN,
+			"%s: changed in the storage within the last 2 s, so it "
+			"cannot be cached yet; check that the storage's clock "
+			"is not ahead",
+			l->file->path);
+		load_fail(l, -EAGAIN, &err);
+	} else {
+		load_explain_refusal(l->loads, l->file, l->at, &err);
+		loaded.err = &err;
+		loader_end(l, &loaded);
 	}
-	err_set(&err, -EAGAIN,
-		"%s: changed in the storage within the last 2 s, so it cannot "
-		"be cached yet; load it again later, or check that the "
-		"storage's clock is not ahead",
-		l->file->path);
-	load_fail(l, -EAGAIN, &err);
 }
 
 static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
@@ -201,7 +206,7 @@ static void load_ahead(struct file_load *l)
 		}
 		if (!fetch)
 			fetch = load_fetch(l, at);
-		fetch_claim(fetch, is_preload(l) ? 0 : l->loads->number);
+		fetch_claim(fetch, l->began_ms);
 		at = fetch->end;
 		if (fetch->state == FETCH_KEPT && !is_preload(l))
 			fetch_offer_again(fetch);
@@ -337,7 +342,7 @@ void file_load_start(struct load_order *o, const struct load_item *item,
 	l->info.done = on_load_info;
 	l->at = from;
 	if (!is_preload(l))
-		load_begin(loads);
+		l->began_ms = load_begin(loads, o->job);
 	if (file_await_info(file, &l->info))
 		load_first_step(l);
 }

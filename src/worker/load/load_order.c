@@ -11,6 +11,7 @@
  */
 #include "worker/load/load_order.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -20,7 +21,7 @@
 
 #define REPLICAS_MAX 16 /* the limit of placement_order() */
 
-/* Calls that come less than this after each other are one load. */
+/* A longer pause between the calls of a job begins a new struct load_run. */
 #define LOAD_GAP_MS   10000
 #define INDEX_POLL_MS 2
 
@@ -41,19 +42,34 @@ void loads_init(struct loads *loads, struct worker_env *env,
 	first_reads_open(loads);
 }
 
-void load_begin(struct loads *loads)
+static struct load_run *load_run_of(struct loads *loads, uint64_t job)
 {
-	if (!loads->calls &&
-	    (!loads->number ||
-	     loop_now_ms(loads->loop) > loads->ended_ms + LOAD_GAP_MS))
-		loads->number++;
-	loads->calls++;
+	return &loads->runs[job ? 1 + job % (LOAD_RUNS - 1) : 0];
 }
 
-void load_end(struct loads *loads)
+uint64_t load_begin(struct loads *loads, uint64_t job)
 {
+	struct load_run *run = load_run_of(loads, job);
+	const bool has_paused =
+		!run->calls &&
+		loop_now_ms(loads->loop) > run->ended_ms + LOAD_GAP_MS;
+
+	if (!run->began_ms || run->job != job || has_paused)
+		run->began_ms = store_now_ms(loads->store);
+	run->job = job;
+	run->calls++;
+	loads->calls++;
+	return run->began_ms;
+}
+
+void load_end(struct loads *loads, uint64_t job)
+{
+	struct load_run *run = load_run_of(loads, job);
+
+	assert(run->calls > 0);
+	run->calls--;
 	loads->calls--;
-	loads->ended_ms = loop_now_ms(loads->loop);
+	run->ended_ms = loop_now_ms(loads->loop);
 }
 
 /* Which blocks belong here. */
@@ -265,12 +281,11 @@ void load_order_finish(struct load_order *o, const struct load_item *item,
 	r->error = (uint32_t)-loaded->code;
 	r->complete = loaded->complete;
 	r->full = loaded->full;
-	if (loaded->code)
-		r->message.ptr = loaded->err && loaded->err->msg[0]
-					 ? mem_str(loaded->err->msg)
-					 : mem_printf("load: %s",
-						      err_text(loaded->code));
-	r->message.len = loaded->code ? strlen(r->message.ptr) : 0;
+	if (loaded->err && loaded->err->msg[0])
+		r->message.ptr = mem_str(loaded->err->msg);
+	else if (loaded->code)
+		r->message.ptr = mem_printf("load: %s", err_text(loaded->code));
+	r->message.len = r->message.ptr ? strlen(r->message.ptr) : 0;
 	if (loaded->complete && !o->preload.n)
 		r->blocks = count_whole_blocks(o->loads, item->file.id,
 					       loaded->length);

@@ -46,7 +46,7 @@ struct load_order {
 /* What became of one file. */
 struct file_loaded {
 	int code;
-	const struct err *err; /* may be NULL */
+	const struct err *err; /* why it failed or is incomplete, or NULL */
 	bool complete, full;
 	uint64_t length, fetched;
 };
@@ -66,6 +66,13 @@ uint64_t load_order_next_missing(const struct load_order *o,
  */
 void load_order_finish(struct load_order *o, const struct load_item *item,
 		       const struct file_loaded *loaded);
+
+/* refusal.c */
+
+/* Gives the cause and a remedy if the range at `at` was fetched, but not
+ * cached. */
+void load_explain_refusal(const struct loads *loads, const struct file *f,
+			  uint64_t at, struct err *why);
 
 /* load.c */
 

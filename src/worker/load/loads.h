@@ -4,6 +4,7 @@
  *
  *	load_order.h the calls `load_files`, `preload_files`, `load` and `copy`
  *	load.c       fetches one file
+ *	refusal.c    explains why a file was not cached
  *	job_limit.h  the bandwidth limit of a job
  *	throttle.h   gives client reads priority over jobs that have no limit
  *	first_reads.h  reports the reads that start and pay for preloads
@@ -19,6 +20,16 @@
 #include "worker/load/preload_room.h"
 #include "worker/load/throttle.h"
 
+#define LOAD_RUNS 256
+
+/* The calls of one job that follow each other closely. */
+struct load_run {
+	uint64_t job;      /* 0: the copies of replication and rebalancing */
+	uint64_t began_ms; /* by store_now_ms() */
+	unsigned calls;    /* in flight */
+	uint64_t ended_ms; /* when the last call ended */
+};
+
 struct loads {
 	struct worker_env *env;
 	struct loop *loop;
@@ -31,10 +42,10 @@ struct loads {
 	void (*loaded)(void *owner, uint64_t file, bool is_hot);
 	void *owner;
 
-	/* Calls that follow each other closely count as one load. */
-	uint64_t number;   /* of the latest load */
-	unsigned calls;    /* in flight */
-	uint64_t ended_ms; /* when the last call ended */
+	/* By job id.  If two jobs share an element, each may displace its own
+	 * files, though only after all older ones. */
+	struct load_run runs[LOAD_RUNS];
+	unsigned calls; /* in flight, of all runs */
 	struct job_limit *limits;
 	struct throttle throttle;
 	struct first_reads first_reads;
@@ -47,11 +58,11 @@ void loads_init(struct loads *loads, struct worker_env *env,
 		void (*loaded)(void *owner, uint64_t file, bool is_hot),
 		void *owner);
 
-/* Bracket a call that preloads data.  Its fetches carry `number`, which lets
- * the store prefer their bytes to those that were not used since the load
- * began. */
-void load_begin(struct loads *loads);
-void load_end(struct loads *loads);
+/* Bracket the loading of a file.  load_begin() returns the time at which the
+ * job began here.  Its fetches displace the files that are unused since then.
+ */
+uint64_t load_begin(struct loads *loads, uint64_t job);
+void load_end(struct loads *loads, uint64_t job);
 
 /* Serves a `copy` call that asks for a replica. */
 void serve_load_block(struct loads *loads, struct rpc_call *call,

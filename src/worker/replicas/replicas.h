@@ -199,3 +199,8 @@ void serve_check_primaries(struct replicas *replicas, struct rpc_call *call,
 /* moved.c: serves a `drop` call that has `moved`. */
 void serve_drop_moved(struct replicas *replicas, struct rpc_call *call,
 		      const struct drop_request *req);
+
+/* surplus.c: drops the `blocks` of a `drop` call, and then sends `reply`. */
+void serve_drop_blocks(struct replicas *replicas, struct rpc_call *call,
+		       schema_block_list_array blocks,
+		       const struct drop_reply *reply);

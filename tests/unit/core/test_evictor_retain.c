@@ -171,13 +171,16 @@ static void quick_repeats_are_one_visit(void **state ATTR_UNUSED)
 
 static void a_load_replaces_older_data(void **state ATTR_UNUSED)
 {
+	uint64_t began;
+
 	insert(1, "/a/", false);
 	insert(2, "/a/", false);
-	assert_int_equal(VICTIMS(.load = 1), 12);
+	began = ++f.now;
+	assert_int_equal(VICTIMS(.load = began), 12);
 	insert(3, "/b/", false);
 	report(1, NULL, 0, SIZE);
-	assert_int_equal(VICTIMS(.load = 1), 2);
-	assert_int_equal(VICTIMS(.load = 2), 231);
+	assert_int_equal(VICTIMS(.load = f.now + 1), 231);
+	assert_int_equal(VICTIMS(.load = began), 2);
 }
 
 static void finished_jobs_beside_others_are_idle(void **state ATTR_UNUSED)
@@ -386,7 +389,7 @@ static void preloaded_files_yield_until_they_are_read(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 0);
 	assert_int_equal(VICTIMS(.id = 9), 42);
 	assert_int_equal(VICTIMS(.kind = EVICT_FORCED), 4213);
-	assert_int_equal(VICTIMS(.load = 1), 1423);
+	assert_int_equal(VICTIMS(.load = f.now + 1), 1423);
 }
 
 /* ---- the window ---- */

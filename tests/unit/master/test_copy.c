@@ -160,7 +160,9 @@ static void an_existing_file_is_replaced_only_on_request(
 	wait_for(copy(COPY_JOB, "/data/1/1/f", "/f"));
 	first = stat_path("/f", false);
 	wait_for(copy(COPY_JOB, "/data/1/4/f", "/f"));
-	assert_string_equal(f.error, "/f already exists");
+	assert_string_equal(
+		f.error,
+		"/f already exists; remove it, or choose another destination");
 	assert_int_equal(stat_path("/f", false), first);
 	assert_int_equal(
 		try_copy(COPY_JOB, "/data/1/4/f", "/f", COPY_JOB_REPLACE), 0);

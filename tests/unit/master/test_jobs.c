@@ -217,7 +217,7 @@ static void a_load_that_cannot_be_done_fails_and_says_why(
 	wait_for(submit("load", "/data/0", false));
 	assert_string_equal(f.state, "failed");
 	assert_int_equal(f.failed, FILES / 3);
-	assert_non_null(strstr(f.error, "as told"));
+	assert_non_null(strstr(f.error, "as told; check the workers"));
 }
 
 static void what_is_not_complete_in_the_end_is_seen(void **state ATTR_UNUSED)

@@ -401,7 +401,78 @@ static void a_file_that_was_granted_is_never_cut(void **state ATTR_UNUSED)
 	assert_int_equal(read_range(2, 8 * MIB, 0, 4 * MIB), 4 * MIB);
 }
 
+static ssize_t blocks_result;
+
+static void on_blocks_dropped(struct store_req *req ATTR_UNUSED, ssize_t result)
+{
+	blocks_result = result;
+}
+
+/* Drops the first and the last of three blocks. */
+static ssize_t drop_outer_blocks(uint64_t file)
+{
+	uint32_t blocks[] = { 0, 2 };
+	struct store_req req = {
+		.loop = f.loop, .file = file, .buf = blocks, .len = 2
+	};
+
+	blocks_result = 1;
+	store_set_cluster_block_size(f.store, 4 * MIB);
+	store_drop_blocks(f.store, &req, on_blocks_dropped);
+	while (blocks_result == 1)
+		sim_run(f.loop, 1);
+	return blocks_result;
+}
+
+static void check_only_middle_block(uint64_t file, uint64_t size)
+{
+	struct store_file_state st;
+
+	assert_int_equal(store_file_state(f.store, file, &st), 0);
+	assert_int_equal(st.present, 4 * MIB);
+	assert_int_equal(read_range(file, size, 4 * MIB, 4 * MIB), 4 * MIB);
+}
+
+static void blocks_are_dropped_without_harm_to_a_grant(void **state ATTR_UNUSED)
+{
+	const uint64_t size = 9 * MIB + 5;
+	char before[4096], after[4096];
+	struct store_totals t;
+	int fd;
+
+	for (uint64_t file = 1; file <= 2; file++)
+		assert_int_equal(fill(file, size), size);
+	fd = store_grant(f.store, 1);
+	assert_int_equal(pread(fd, before, 4096, MIB), 4096);
+	for (uint64_t file = 1; file <= 2; file++) {
+		assert_int_equal(drop_outer_blocks(file), 0);
+		assert_int_equal(drop_outer_blocks(file), 0);
+		check_only_middle_block(file, size);
+	}
+	assert_int_equal(pread(fd, after, 4096, MIB), 4096);
+	assert_memory_equal(before, after, 4096);
+	close(fd);
+	store_release(f.store, 1);
+	store_totals(f.store, &t);
+	assert_in_range(t.used, 8 * MIB, 9 * MIB);
+	store_stop();
+	store_start();
+	for (uint64_t file = 1; file <= 2; file++)
+		check_only_middle_block(file, size);
+}
+
+static void blocks_stay_if_their_copy_has_no_room(void **state ATTR_UNUSED)
+{
+	start_with(12 * MIB);
+	assert_int_equal(fill(1, 9 * MIB), 9 * MIB);
+	start_with(12 * MIB); /* An earlier process may have granted it. */
+	assert_int_equal(drop_outer_blocks(1), -ENOSPC);
+	assert_int_equal(read_all(1, 9 * MIB), 9 * MIB);
+}
+
 TEST_MAIN(TEST_WITH(a_file_that_was_granted_is_never_cut),
+	  TEST_WITH(blocks_are_dropped_without_harm_to_a_grant),
+	  TEST_WITH(blocks_stay_if_their_copy_has_no_room),
 	  TEST_WITH(a_copy_displaces_the_files_already_copied),
 	  TEST_WITH(copied_files_in_use_outlast_idle_ones),
 	  TEST_WITH(use_survives_a_long_stop), TEST_WITH(use_survives_a_crash),
