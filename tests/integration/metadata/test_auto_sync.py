@@ -30,6 +30,13 @@ def test_the_default_can_be_turned_off_and_on(cluster):
     assert number(cluster, "sync_mounts") == 1
 
 
+def test_storages_that_never_change_are_not_refreshed(cluster, hub):
+    hub.push("models/o/n", {"weights": b"123"})
+    cluster.master_node()
+    cluster.fs("mount", "/hub", "hf://o/n")
+    assert number(cluster, "sync_mounts") == 0
+
+
 @pytest.mark.full
 @pytest.mark.timeout(240)
 def test_idle_mounts_send_nothing_and_are_fresh_at_their_next_use(cluster):

@@ -149,6 +149,31 @@ static uint64_t late_s(void)
 	return syncer_numbers(&term()->syncer).late_ms / 1000;
 }
 
+static void on_report(struct rpc_pending *p, int code, const void *reply)
+{
+	const struct report_reply *r = reply;
+
+	end(p, code);
+	f.text[0] = '\0';
+	for (size_t i = 0; !code && i < r->warnings.n; i++)
+		if (memmem(r->warnings.at[i].ptr, r->warnings.at[i].len,
+			   "budget", 6))
+			snprintf(f.text, sizeof(f.text), "%.*s",
+				 (int)r->warnings.at[i].len,
+				 r->warnings.at[i].ptr);
+}
+
+static const char *budget_warning(void)
+{
+	const struct report_request req = { 0 };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(report), &f.pending, &req,
+		 on_report);
+	assert_int_equal(await(), 0);
+	return f.text;
+}
+
 static uint64_t length_of(const char *path)
 {
 	assert_int_equal(stat_path(path, false), 0);
@@ -213,11 +238,12 @@ static void beyond_the_budget_nothing_waits(void **state ATTR_UNUSED)
 		sim_run(f.loop, 50);
 	}
 	assert_in_range(late_s(), 60, 90);
+	assert_non_null(strstr(budget_warning(), "/data exceed its refresh"));
 
 	client.is_idle = true;
 	run(30000);
 	assert_int_equal(run(10 * MINUTE), 0);
-	assert_int_equal(late_s(), 0);
+	assert_string_equal(budget_warning(), "");
 }
 
 static void an_idle_mount_sends_nothing(void **state ATTR_UNUSED)
