@@ -8,6 +8,7 @@
 enum {
 	PAUSE_MIN_MS = 300,
 	PAUSE_CPU_SHARE = 10,
+	TURN_MS = 100, /* the usual period of a CPU quota */
 	WINDOW_MS = 30000,
 	WINDOW_PAUSES = 4,
 	WINDOW_PAUSED_MS = WINDOW_MS / 5,
@@ -22,19 +23,23 @@ _Static_assert(WINDOW_PAUSED_MS / PAUSE_MIN_MS <= PAUSES_KEPT,
 
 /* ---- pauses ---- */
 
-void pause_meter_sample(struct pause_meter *p, uint64_t now_ms, uint64_t cpu_ms,
-			unsigned scale)
+void pause_meter_sample(struct pause_meter *p, uint64_t now_ms,
+			const struct thread_use *use, unsigned scale)
 {
 	const uint64_t gap_ms = p->sample_ms ? now_ms - p->sample_ms : 0;
-	const uint64_t late_ms = excess(gap_ms, PAUSE_SAMPLE_MS);
+	const uint64_t turns = 1 + use->preemptions - p->sample.preemptions;
+	const uint64_t queued_ms =
+		least(excess(use->queued_ms, p->sample.queued_ms),
+		      turns * scale * TURN_MS);
+	const uint64_t late_ms = excess(gap_ms, PAUSE_SAMPLE_MS + queued_ms);
 
 	if (late_ms >= (uint64_t)scale * PAUSE_MIN_MS &&
-	    (cpu_ms - p->sample_cpu_ms) * PAUSE_CPU_SHARE <= gap_ms) {
+	    (use->cpu_ms - p->sample.cpu_ms) * PAUSE_CPU_SHARE <= gap_ms) {
 		p->last[p->n % PAUSES_KEPT].end_ms = now_ms;
 		p->last[p->n++ % PAUSES_KEPT].ms = late_ms;
 	}
 	p->sample_ms = now_ms;
-	p->sample_cpu_ms = cpu_ms;
+	p->sample = *use;
 }
 
 struct pauses pause_meter_read(const struct pause_meter *p, uint64_t now_ms,
@@ -72,20 +77,24 @@ void succession_hold_merge(struct succession_hold *own,
 
 /* Below, a cause is the index of a failing mount, or `n_failing` for pauses. */
 
-static bool succession_lists(const struct succession_master *m, size_t i)
-{
-	return m->uses[i] == STORAGE_USE_EMPTY ||
-	       m->uses[i] == STORAGE_USE_HAS_NAMES;
-}
-
-static bool succession_any_follower_lists(const struct succession_facts *facts,
+static uint32_t succession_followers_best(const struct succession_facts *facts,
 					  size_t i)
 {
+	uint32_t best = STORAGE_USE_UNKNOWN;
+
 	for (size_t k = 0; k < facts->n_followers; k++)
 		if (facts->followers[k].can_lead &&
-		    succession_lists(&facts->followers[k], i))
-			return true;
-	return false;
+		    facts->followers[k].uses[i] > best)
+			best = facts->followers[k].uses[i];
+	return best;
+}
+
+static bool succession_can_use(const struct succession_facts *facts,
+			       const struct succession_master *m, size_t i)
+{
+	return m->uses[i] >= STORAGE_USE_EMPTY &&
+	       m->uses[i] >= facts->leader.uses[i] &&
+	       m->uses[i] >= succession_followers_best(facts, i);
 }
 
 /* Whether the follower can use all storages that the leader can. */
@@ -93,17 +102,13 @@ static bool succession_loses_nothing(const struct succession_facts *facts,
 				     const struct succession_master *m)
 {
 	for (size_t i = 0; i < facts->n_mounts; i++) {
-		const uint32_t own = facts->leader.uses[i];
 		/* The leader's pauses may have delayed its own test. */
 		const bool is_needed =
-			succession_lists(&facts->leader, i) ||
-			(own == STORAGE_USE_SILENT &&
-			 succession_any_follower_lists(facts, i));
+			succession_can_use(facts, &facts->leader, i) ||
+			(i >= facts->n_failing &&
+			 facts->leader.uses[i] == STORAGE_USE_UNKNOWN);
 
-		if (is_needed && !succession_lists(m, i))
-			return false;
-		/* The follower's host lacks the file system. */
-		if (own == STORAGE_USE_HAS_NAMES && m->uses[i] != own)
+		if (is_needed && !succession_can_use(facts, m, i))
 			return false;
 	}
 	return true;
@@ -113,7 +118,7 @@ static bool succession_leader_has(const struct succession_facts *facts,
 				  size_t cause)
 {
 	return cause < facts->n_failing
-		       ? !succession_lists(&facts->leader, cause)
+		       ? !succession_can_use(facts, &facts->leader, cause)
 		       : facts->leader.pauses.keep_coming;
 }
 
@@ -126,7 +131,7 @@ static bool succession_is_better(const struct succession_facts *facts,
 	if (!m->can_lead || !succession_loses_nothing(facts, m))
 		return false;
 	if (cause < facts->n_failing)
-		return succession_lists(m, cause) &&
+		return succession_can_use(facts, m, cause) &&
 		       (!m->pauses.keep_coming || own->keep_coming);
 	return !m->pauses.keep_coming && m->pauses.ms <= own->ms / BETTER_BY;
 }
@@ -165,7 +170,8 @@ static struct succession succession_for(const struct succession_facts *facts,
 	s.successor = succession_choose(facts, cause);
 	if (s.successor)
 		s.verdict = is_held ? SUCCESSION_HELD : SUCCESSION_HAND_OVER;
-	else if (!s.mount || succession_any_follower_lists(facts, cause))
+	else if (!s.mount ||
+		 succession_followers_best(facts, cause) >= STORAGE_USE_EMPTY)
 		s.verdict = SUCCESSION_NO_CANDIDATE;
 	return s;
 }

@@ -4,7 +4,8 @@
  *
  * There are two causes: the leader keeps pausing, or it cannot use a storage.
  * The successor must be free of that cause, and be able to use every storage
- * that the leader can use.
+ * that the leader can use.  A master cannot use a storage that looks empty only
+ * to it, because its host then lacks the file system.
  *
  * A handover starts a *hold* of ten minutes, during which no leader hands over.
  * A successor that has the same trouble renews the hold for as long as the
@@ -21,15 +22,26 @@
 #define PAUSE_SAMPLE_MS 100
 #define PAUSES_KEPT     32
 
+/* The totals of one thread, as the kernel counts them. */
+struct thread_use {
+	uint64_t cpu_ms;
+	uint64_t queued_ms; /* ready to run, but waiting for a CPU */
+	uint64_t preemptions;
+};
+
 /*
  * A pause is a delay of at least 300 ms in which a thread has run for at most a
- * tenth of the time, so a busy thread does not pause.  A thread *keeps pausing*
- * if four or more pauses have taken a fifth of the last 30 s, and the last one
- * ended within 10 s.  `scale` is cluster.timeout-scale, which multiplies these
- * times.  All zeros is a new meter.
+ * tenth of the time, so a busy thread does not pause.  Nor does one that takes
+ * turns on a busy CPU: up to 100 ms of each wait for a turn do not count.
+ *
+ * A thread *keeps pausing* if four or more pauses have taken a fifth of the
+ * last 30 s, and the last one ended within 10 s.  `scale` is
+ * cluster.timeout-scale, which multiplies all these times.  All zeros is a new
+ * meter.
  */
 struct pause_meter {
-	uint64_t sample_ms, sample_cpu_ms;
+	uint64_t sample_ms;
+	struct thread_use sample;
 	uint64_t n; /* pauses so far */
 	struct {
 		uint64_t end_ms, ms;
@@ -41,10 +53,9 @@ struct pauses {
 	bool keep_coming;
 };
 
-/* Call every PAUSE_SAMPLE_MS, or more often.  `cpu_ms` is the thread's clock.
- */
-void pause_meter_sample(struct pause_meter *p, uint64_t now_ms, uint64_t cpu_ms,
-			unsigned scale);
+/* Call every PAUSE_SAMPLE_MS, or more often. */
+void pause_meter_sample(struct pause_meter *p, uint64_t now_ms,
+			const struct thread_use *use, unsigned scale);
 struct pauses pause_meter_read(const struct pause_meter *p, uint64_t now_ms,
 			       unsigned scale);
 
@@ -65,9 +76,10 @@ void succession_hold_merge(struct succession_hold *own,
 
 /* ---- the decision ---- */
 
-/* The result of listing a storage.  Masters exchange these numbers. */
+/* The result of listing a storage, from worst to best.  Masters exchange these
+ * numbers. */
 enum storage_use {
-	STORAGE_USE_SILENT, /* no answer in time */
+	STORAGE_USE_UNKNOWN, /* no answer in time, or throttled */
 	STORAGE_USE_FAILS,
 	STORAGE_USE_EMPTY,
 	STORAGE_USE_HAS_NAMES,

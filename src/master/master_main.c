@@ -15,6 +15,7 @@
 #include "launch/run_hints.h"
 #include "launch/signals.h"
 #include "master/events/events.h"
+#include "master/health/fitness.h"
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
 #include "master/journal/raft_disk.h"
@@ -755,7 +756,7 @@ static void start(struct process *p)
 		.audit = p->audit,
 		.owner = p,
 		.wall_ms = wall_ms,
-		.cpu_us = clock_thread_cpu_us,
+		.thread_use = fitness_thread_use,
 		.ready = on_ready,
 		.has_tree = on_tree,
 		.has_space = has_space,

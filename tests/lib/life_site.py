@@ -206,11 +206,12 @@ class Site:
                        if line.startswith(("health:", "reason:")))
 
     def leader(self):
-        address, = (m["address"] for m in self.ask("quorum")["masters"]
-                    if m["role"] == "leader")
-        found, = (node for node in self.masters
-                  if address.startswith(node.name + ":"))
-        return found
+        def find():
+            return [node for m in self.ask("quorum")["masters"]
+                    for node in self.masters if m["role"] == "leader"
+                    and m["address"].startswith(node.name + ":")]
+
+        return acached.wait_for("a master leads", find, every=0.5)[0]
 
     def worker_id(self, node):
         found, = (str(w["id"]) for w in self.ask("report")["workers"]

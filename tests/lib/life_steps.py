@@ -7,14 +7,14 @@ for the message that names it, and then repairs it.
 
 import concurrent.futures
 import contextlib
+import re
 import signal
-import threading
-import time
 
 import acached
 import life_job
 from life_site import MASTER_PORT, STATE, TEAMS, WORKER_PORT
 from life_teams import SETS, SHARDS
+from quorum import keeps_pausing
 
 PROCEDURES, CHANGES, FAULTS = [], [], []
 # These end processes, and so would hide a leak.
@@ -261,31 +261,49 @@ def nodes_cannot_connect_to_the_storage(life):
         yield "cannot use a storage|requests fail at the storage"
 
 
+def expect_handover(site, leader):
+    """An earlier handover in the last ten minutes prevents this one."""
+    acached.wait_for("the leader hands over, or has to wait", lambda: (
+        site.leader() is not leader or
+        re.search("once in ten minutes|handovers have stopped", site.health())),
+        90, 1)
+
+
 @step(FAULTS)
 def the_leader_cannot_connect_to_the_storage(life):
-    site = life.site
-    with closed_port(life, [site.leader()], "output", site.storage.proxy.port):
+    site, node = life.site, life.site.leader()
+    with closed_port(life, [node], "output", site.storage.proxy.port):
+        node.sh("timeout 3 acached fs ls -f /data", check=False)
         yield "cannot use the storage|requests fail at the storage"
+        expect_handover(site, node)
 
 
 @step(FAULTS)
 def the_leader_keeps_pausing(life):
-    node, over = life.site.leader(), threading.Event()
-
-    def pause():
-        while not over.is_set():
-            node.signal(signal.SIGSTOP)
-            over.wait(2)
-            node.signal(signal.SIGCONT)
-            time.sleep(0.03)
-
-    thread = threading.Thread(target=pause)
-    thread.start()
-    try:
+    node = life.site.leader()
+    with keeps_pausing(node):
         yield "keeps pausing|not (respond|answer|receive)"
-    finally:
-        over.set()
-        thread.join()
+        expect_handover(life.site, node)
+
+
+@step(FAULTS, restarts=True)
+def a_mounted_directory_vanishes(life):
+    site = life.site
+    for node in site.masters:
+        node.sh("mkdir -p /srv/local; touch /srv/local/file")
+    site.fs("mount", "/local", "file:///srv/local")
+    for node in site.masters:
+        node.sh("mv /srv/local /srv/away")
+        node.stop()
+        node.start()
+    assert site.fs("ls", "-f", "/local", check=False).returncode
+    acached.wait_for("health names the directory",
+                     lambda: "/srv/local" in site.health(), 30, 0.5)
+    yield "requests fail at the storage"
+    for node in site.masters:
+        node.sh("mv /srv/away /srv/local")
+    assert "/local/file" in site.fs("ls", "-f", "/local").stdout
+    site.fs("unmount", "/local")
 
 
 @step(FAULTS)
@@ -361,11 +379,13 @@ def masters_and_workers_end_under_an_open_file(life):
         node.start()
 
 
-# The short life of CI leaves these out.
-SLOW = {a_cache_disk_vanishes, masters_and_workers_end_under_an_open_file}
-
-
 @step(FAULTS)
 def the_disks_of_masters_are_full(life):
     with full_disks(life.some(life.site.masters)):
         yield "disks are full|cannot keep up"
+
+
+# The short life of CI leaves these out.
+SLOW = {a_cache_disk_vanishes, masters_and_workers_end_under_an_open_file,
+        the_leader_cannot_connect_to_the_storage, the_leader_keeps_pausing,
+        a_mounted_directory_vanishes}

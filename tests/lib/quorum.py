@@ -1,6 +1,7 @@
 """Runs a quorum of masters, each a process with its own state directory, and
 clients that record a history of their operations."""
 
+import contextlib
 import datetime
 import itertools
 import json
@@ -23,6 +24,27 @@ def times(node, event):
     with open(node.started.log) as f:
         return [datetime.datetime.fromisoformat(t) for t in re.findall(
             r'^ts=(\S+)Z .*event="?%s\b' % event, f.read(), re.M)]
+
+
+@contextlib.contextmanager
+def keeps_pausing(node):
+    """The node runs for 30 ms in every 2 s, as on a host that swaps."""
+    over = threading.Event()
+
+    def pause():
+        while not over.is_set():
+            node.signal(signal.SIGSTOP)
+            over.wait(2)
+            node.signal(signal.SIGCONT)
+            time.sleep(0.03)
+
+    thread = threading.Thread(target=pause)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()
 
 
 class Masters:

@@ -121,7 +121,7 @@ static int on_worker_probed(void *arg, const void *reply)
 }
 
 /* `leader` is NULL if the leader has failed.  Then only a follower that works
- * is news. */
+ * is reported. */
 static void probe_followers(struct cli *cli, const struct probe_target *mount,
 			    const struct probe_reply *leader,
 			    struct probe_targets *followers, struct finding *f)
@@ -153,6 +153,11 @@ static void probe_followers(struct cli *cli, const struct probe_target *mount,
 				    "the storage is empty on this master but "
 				    "not on the leader; check that its file "
 				    "system is mounted");
+		} else if (leader && !leader->has_names && reply.has_names) {
+			add_finding(f, WARN, mount, who,
+				    "sees files in the storage, but it is "
+				    "empty on the leader");
+			f->fix = FIX_LEADER;
 		}
 	}
 }
@@ -190,7 +195,7 @@ static void probe_mount(struct cli *cli, const struct probe_target *mount,
 		if (!rv && empty && leader.has_names)
 			rv = err_set(&cli->err, -ENOENT,
 				     "the storage is empty on this worker but "
-				     "not on the master; check that its file "
+				     "not on the leader; check that its file "
 				     "system is mounted");
 		/* Errors are only warnings, because the cluster may still work:
 		 * the worker may be unreachable only from this host, or its

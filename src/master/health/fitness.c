@@ -10,7 +10,8 @@
  * 3. The followers learn of the new hold.  Then the leadership is transferred.
  *
  * A follower that does not answer, such as one of release 0.9.0, is left out of
- * later rounds, and is never chosen.
+ * later rounds, and is never chosen.  If the transfer fails, the next survey
+ * tries again.
  */
 #include "master/health/fitness.h"
 
@@ -19,11 +20,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 
 #include "base/amount.h"
 #include "base/mem.h"
 #include "master/health/storage_tests.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
+#include "runtime/system/proc.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
@@ -32,10 +36,9 @@
 
 enum {
 	SURVEY_EVERY_MS = 15000,
-	MOUNTS_EVERY_MS = 1000, /* between searches for a failing mount */
+	SEARCH_EVERY_MS = 1000, /* for a failing mount, or a second master */
 	FOLLOWERS_MAX = 64,
 	BEHIND_ENTRIES = 100, /* A transfer could not catch up with more. */
-	TRANSFER_TRIES = 4,
 	PATH_SHOWN = 4096,
 };
 
@@ -52,10 +55,10 @@ struct fitness {
 	uint64_t term;
 	uint64_t next_search_ms, next_survey_ms;
 	uint32_t holds; /* begun or renewed */
+	bool has_tried; /* to hand over, so the hold is for its successor */
 	char complaint[700];
 	struct survey *survey; /* or NULL; it may be of an earlier term */
 	struct journal_transfer transfer;
-	unsigned tries_left;
 };
 
 /* A `fitness` call to a follower. */
@@ -90,13 +93,31 @@ static uint64_t fitness_now_ms(const struct fitness *f)
 	return loop_clock_us(f->m->o.loop) / 1000;
 }
 
+/* A kernel without scheduler statistics leaves `queued_ms` at 0. */
+struct thread_use fitness_thread_use(void)
+{
+	struct thread_use use = { .cpu_ms = clock_thread_cpu_us() / 1000 };
+	struct rusage usage;
+	const char *second;
+	char text[80];
+
+	if (!getrusage(RUSAGE_THREAD, &usage))
+		use.preemptions = (uint64_t)usage.ru_nivcsw;
+	proc_read(text, sizeof(text), "/proc/thread-self/schedstat");
+	if ((second = strchr(text, ' ')))
+		use.queued_ms = strtoull(second, NULL, 10) / 1000000;
+	return use;
+}
+
 static struct pauses fitness_pauses(struct fitness *f)
 {
 	const uint64_t now_ms = fitness_now_ms(f);
 
-	if (f->m->o.cpu_us)
-		pause_meter_sample(&f->meter, now_ms, f->m->o.cpu_us() / 1000,
-				   timeout_scale());
+	if (f->m->o.thread_use) {
+		const struct thread_use use = f->m->o.thread_use();
+
+		pause_meter_sample(&f->meter, now_ms, &use, timeout_scale());
+	}
 	return pause_meter_read(&f->meter, now_ms, timeout_scale());
 }
 
@@ -148,6 +169,18 @@ static void fitness_on_tested(void *owner, schema_u32_array uses,
 	free(a);
 }
 
+static bool fitness_knows_mounts(const struct fitness *f,
+				 schema_u32_array mounts)
+{
+	struct mount_view v;
+
+	for (size_t i = 0; i < mounts.n; i++)
+		if (namespace_mount(journal_namespace(f->m->journal),
+				    mounts.at[i], &v))
+			return false;
+	return true;
+}
+
 void fitness_answer(struct fitness *f, struct rpc_call *call,
 		    const struct fitness_request *req)
 {
@@ -161,8 +194,11 @@ void fitness_answer(struct fitness *f, struct rpc_call *call,
 	}
 	fitness_hear_hold(f, req->hold_id, req->hold_ms, req->hold_successor,
 			  req->hold_mount);
-	storage_tests_run(f->tests, req->mounts, fitness_on_tested,
-			  mem_copy(&a, sizeof(a)));
+	if (fitness_knows_mounts(f, req->mounts))
+		storage_tests_run(f->tests, req->mounts, fitness_on_tested,
+				  mem_copy(&a, sizeof(a)));
+	else
+		rpc_fail(call, -EAGAIN, "this master is behind the leader");
 }
 
 /* ---- asking a follower ---- */
@@ -269,6 +305,7 @@ static char *fitness_trouble(const struct fitness *f, uint32_t mount)
 static void fitness_complain(struct fitness *f, const struct succession *d)
 {
 	static const char *const why[] = {
+		[SUCCESSION_HAND_OVER] = "its last handover has failed",
 		[SUCCESSION_NO_CANDIDATE] =
 			"no other master is known to be a better leader",
 		[SUCCESSION_HELD] = "it waits because leaders hand over at "
@@ -295,24 +332,19 @@ static void fitness_on_transferred(struct journal_transfer *h, int code)
 		 "member=%016llx ok=%d", h->id, code == 0);
 }
 
-/* The pauses of a leader can make a transfer time out. */
-static void fitness_try_transfer(struct fitness *f)
-{
-	if (journal_transfer_leadership(f->m->journal, &f->transfer) != -EBUSY)
-		f->tries_left--;
-}
-
 static void fitness_begin_transfer(struct fitness *f)
 {
 	char *trouble = fitness_trouble(f, f->hold.mount);
+	int rv;
 
 	log_warn("transferring leadership",
 		 "member=%016" PRIx64 " reason=\"this master %s\"",
 		 f->hold.successor, trouble);
 	free(trouble);
 	f->transfer.id = f->hold.successor;
-	f->tries_left = TRANSFER_TRIES;
-	fitness_try_transfer(f);
+	rv = journal_transfer_leadership(f->m->journal, &f->transfer);
+	if (rv)
+		fitness_on_transferred(&f->transfer, rv);
 }
 
 /* ---- the survey ---- */
@@ -356,7 +388,7 @@ static void survey_decide(struct survey *s)
 	struct succession d;
 
 	s->facts.now_ms = fitness_now_ms(f);
-	s->facts.hold = f->hold;
+	s->facts.hold = f->has_tried ? (struct succession_hold){ 0 } : f->hold;
 	s->facts.leader.pauses = fitness_pauses(f);
 	d = succession_decide(&s->facts);
 	if (d.verdict == SUCCESSION_HAND_OVER && s->round == SURVEY_FAILING) {
@@ -364,6 +396,9 @@ static void survey_decide(struct survey *s)
 		return;
 	}
 	if (d.verdict == SUCCESSION_HAND_OVER) {
+		if (f->has_tried)
+			fitness_complain(f, &d);
+		f->has_tried = true;
 		fitness_begin_hold(f, d.successor, d.mount);
 		survey_begin_round(s, SURVEY_ANNOUNCE);
 		return;
@@ -519,33 +554,42 @@ static bool fitness_any_mount_fails(const struct master *m)
 	return false;
 }
 
+static void fitness_watch_leader(struct fitness *f, bool keeps_pausing)
+{
+	const uint64_t now_ms = fitness_now_ms(f);
+
+	if (f->term != journal_term(f->m->journal)) {
+		f->term = journal_term(f->m->journal);
+		f->next_survey_ms = 0;
+		f->has_tried = false;
+		f->complaint[0] = '\0';
+	}
+	if (now_ms < f->next_search_ms)
+		return;
+	f->next_search_ms = now_ms + SEARCH_EVERY_MS;
+	if (!keeps_pausing && !fitness_any_mount_fails(f->m))
+		f->complaint[0] = '\0';
+	else if (!f->survey && now_ms >= f->next_survey_ms)
+		survey_begin(f);
+}
+
 static void fitness_on_tick(struct timer *t)
 {
 	struct fitness *f = container_of(t, struct fitness, tick);
 	const struct master *m = f->m;
-	const bool pauses = fitness_pauses(f).keep_coming;
-	const uint64_t now_ms = fitness_now_ms(f);
+	struct pauses pauses;
 
+	if (!m->serves || roster_is_single(&m->roster)) {
+		f->meter = (struct pause_meter){ 0 };
+		f->complaint[0] = '\0';
+		loop_timer_start(m->o.loop, t, SEARCH_EVERY_MS,
+				 fitness_on_tick);
+		return;
+	}
 	loop_timer_start(m->o.loop, t, PAUSE_SAMPLE_MS, fitness_on_tick);
-	if (!m->term || m->stopped)
-		return;
-	if (f->term != journal_term(m->journal)) {
-		f->term = journal_term(m->journal);
-		f->next_survey_ms = f->tries_left = 0;
-		f->complaint[0] = '\0';
-	}
-	if (f->tries_left) {
-		fitness_try_transfer(f);
-		return;
-	}
-	if (now_ms < f->next_search_ms)
-		return;
-	f->next_search_ms = now_ms + MOUNTS_EVERY_MS;
-	if (roster_is_single(&m->roster) ||
-	    (!pauses && !fitness_any_mount_fails(m)))
-		f->complaint[0] = '\0';
-	else if (!f->survey && now_ms >= f->next_survey_ms)
-		survey_begin(f);
+	pauses = fitness_pauses(f);
+	if (m->term && !m->stopped)
+		fitness_watch_leader(f, pauses.keep_coming);
 }
 
 const char *fitness_complaint(const struct fitness *f)

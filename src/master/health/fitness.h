@@ -11,11 +11,15 @@
  */
 #pragma once
 
+#include "core/succession.h"
 #include "master/state/state.h"
 
 /* A storage fails if it has answered none of the leader's requests for this
  * long. */
 #define STORAGE_SILENT_MS 15000
+
+/* For struct master_options: measures the calling thread. */
+struct thread_use fitness_thread_use(void);
 
 struct fitness *fitness_new(struct master *m);
 /* Returns false while a call or a test is still in flight; call it again

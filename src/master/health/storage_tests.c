@@ -34,6 +34,7 @@ struct test_batch {
 
 struct test_listing {
 	struct storage_req req;
+	struct storage *storage;
 	struct test_batch *batch;
 	uint32_t mount;
 	size_t index;
@@ -52,7 +53,7 @@ static void batch_on_end(struct timer *t)
 	struct test_batch *b = container_of(t, struct test_batch, end);
 
 	for (size_t i = 0; i < b->n && !b->err.code; i++)
-		if (b->uses[i] == STORAGE_USE_SILENT)
+		if (b->uses[i] == STORAGE_USE_UNKNOWN)
 			err_set(&b->err, -ETIMEDOUT,
 				"the storage does not respond");
 	b->done(b->owner, (schema_u32_array){ b->uses, b->n }, b->err.msg);
@@ -67,9 +68,9 @@ static void batch_end_in(struct test_batch *b, uint64_t ms)
 }
 
 static void batch_note_failure(struct test_batch *b, size_t index,
-			       const struct err *err)
+			       enum storage_use use, const struct err *err)
 {
-	b->uses[index] = STORAGE_USE_FAILS;
+	b->uses[index] = use;
 	if (!b->err.code)
 		b->err = *err;
 }
@@ -78,17 +79,27 @@ static void batch_on_listed(struct storage_req *req)
 {
 	struct test_listing *l = container_of(req, struct test_listing, req);
 	struct test_batch *b = l->batch;
+	struct term *t = b->all->m->term;
 	const uintptr_t n = (uintptr_t)map_remove(&b->all->listings, l->mount);
 
 	assert(n && b->listings);
 	if (n > 1)
 		map_put(&b->all->listings, l->mount, (void *)(n - 1));
 	if (req->code)
-		batch_note_failure(b, l->index, &req->err);
+		batch_note_failure(b, l->index,
+				   storage_throttling_ms(l->storage)
+					   ? STORAGE_USE_UNKNOWN
+					   : STORAGE_USE_FAILS,
+				   &req->err);
 	else
 		b->uses[l->index] = req->page.n || req->more
 					    ? STORAGE_USE_HAS_NAMES
 					    : STORAGE_USE_EMPTY;
+	/* An idle storage that always fails too late would stay unknown, and so
+	 * prevent every handover. */
+	if (req->code && !b->done && t &&
+	    map_get(&t->mounts.by_id, l->mount) == l->storage)
+		outage_note(&t->loader, l->mount, req);
 	storage_req_close(req);
 	free(l);
 	if (!--b->listings && b->done)
@@ -106,7 +117,7 @@ static void batch_list(struct test_batch *b, struct mounts *mounts,
 
 	if (mounts_storage(mounts, journal_namespace(b->all->m->journal), mount,
 			   &storage, &err)) {
-		batch_note_failure(b, index, &err);
+		batch_note_failure(b, index, STORAGE_USE_FAILS, &err);
 		return;
 	}
 	n = (uintptr_t)map_get(&b->all->listings, mount);
@@ -114,6 +125,7 @@ static void batch_list(struct test_batch *b, struct mounts *mounts,
 		return;
 	map_put(&b->all->listings, mount, (void *)(n + 1));
 	l = mem_alloc(sizeof(*l));
+	l->storage = storage;
 	l->batch = b;
 	l->mount = mount;
 	l->index = index;
@@ -138,9 +150,8 @@ void storage_tests_run(struct storage_tests *all, schema_u32_array mounts,
 	mounts_init(&own, &m->o.storage, m->identity.key);
 	own.credential = m->identity.credential;
 	for (size_t i = 0; i < mounts.n; i++)
-		if (mounts.at[i])
-			batch_list(b, m->term ? &m->term->mounts : &own, i,
-				   mounts.at[i]);
+		batch_list(b, m->term ? &m->term->mounts : &own, i,
+			   mounts.at[i]);
 	mounts_end(&own);
 	batch_end_in(b, b->listings ? STORAGE_TEST_MS : 0);
 }

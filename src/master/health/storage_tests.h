@@ -9,7 +9,7 @@
 #include "core/succession.h"
 #include "master/state/state.h"
 
-/* A storage that has not answered by then counts as STORAGE_USE_SILENT. */
+/* A storage that has not answered by then counts as STORAGE_USE_UNKNOWN. */
 #define STORAGE_TEST_MS 8000
 
 /* `uses` has an enum storage_use for each mount, and `error` is the first

@@ -175,12 +175,19 @@ static void outage_log(struct loader *l, uint32_t mount, struct mount_health *h,
 			     "mount=%u error=\"%s\"", mount, err->msg);
 }
 
+/* A storage cannot be opened if this host lacks a file or a variable that its
+ * options need. */
+static bool shows_fault(const struct storage_req *req)
+{
+	return req->unopened || is_fault(req->code);
+}
+
 void outage_note(struct loader *l, uint32_t mount,
 		 const struct storage_req *req)
 {
 	struct mount_health *h = health_of(l, mount);
 
-	if (is_fault(req->code)) {
+	if (shows_fault(req)) {
 		outage_log(l, mount, h, &req->err);
 		h->cause = req->err;
 		if (!h->check_ms)
@@ -210,11 +217,11 @@ static void on_checked(struct storage_req *req)
 	struct outage_hedge *c = container_of(req, struct outage_hedge, req);
 	struct mount_health *h = health_of(c->l, c->mount);
 
-	if (is_fault(req->code))
+	if (shows_fault(req))
 		h->cause = req->err;
 	else if (h->root_fails)
 		h->failing_until_ms = 0;
-	h->root_fails = is_fault(req->code);
+	h->root_fails = shows_fault(req);
 	h->check_ms = h->root_fails ? loop_now_ms(c->l->o.loop) + CHECK_MS : 0;
 	h->checking = false;
 	c->l->outages.hedges--;

@@ -369,6 +369,7 @@ bool storage_open_driver(struct storage_req *r)
 	rv = s->driver ? 0 : s->env.open(&s->driver, &env, s->uri, &r->err);
 	if (rv) {
 		s->driver = NULL;
+		r->unopened = true;
 		storage_answer(r, rv);
 		return false;
 	}

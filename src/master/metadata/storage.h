@@ -97,6 +97,7 @@ struct storage_req {
 	unsigned skipped;         /* list: names that this page has not */
 	bool unsettled;           /* some file is, as in struct ufs_stat */
 	bool distant;             /* as struct ufs_ops says */
+	bool unopened;            /* the driver could not be opened */
 	bool writes;              /* its kind of storage can be written */
 	schema_bytes acl;         /* of storage_read_acl() */
 	void (*done)(struct storage_req *r);

@@ -8,6 +8,8 @@
 #include "master/journal/checkpoint.h"
 #include "master/metadata/storage.h"
 
+struct thread_use;
+
 struct master_options {
 	struct loop *loop;
 	struct storage_env storage; /* its `loop` is set by master_start() */
@@ -67,8 +69,8 @@ struct master_options {
 
 	void *owner; /* passed to the callbacks */
 	uint64_t (*wall_ms)(void *owner);
-	/* The CPU time of the loop's thread.  NULL: pauses are not measured. */
-	uint64_t (*cpu_us)(void);
+	/* Measures the loop's thread.  NULL: pauses are not measured. */
+	struct thread_use (*thread_use)(void);
 	bool (*has_space)(void *owner); /* see struct journal_options */
 	/* Called once: with 0 when this master leads or follows a leader, with
 	 * an error if it never will.  If it `joins`, it must also vote. */

@@ -200,7 +200,7 @@ def test_a_disk_fails_and_workers_move(site):
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 @pytest.mark.failover
-@pytest.mark.parametrize("seed", seeds("1-30"))
+@pytest.mark.parametrize("seed", seeds("1-%d" % len(ALL_STEPS)))
 def test_a_life(site, seed):
     """The first step goes through the list, so that the seeds cover it."""
     life = Life(site, seed)

@@ -11,7 +11,7 @@ import threading
 import pytest
 
 import acached
-from quorum import Masters, times
+from quorum import Masters, keeps_pausing, times
 
 
 def roles(masters, asked):
@@ -130,3 +130,23 @@ def test_a_master_without_the_storage_is_named_and_hands_over(cluster, bucket,
         "fs", "ls", "/s3", check=False).returncode)
     assert masters.leader() != "second"
     assert len(times(bare, "transferring leadership")) == 1
+
+
+@pytest.mark.full
+@pytest.mark.failover
+def test_a_pausing_leader_hands_over_but_its_successor_does_not(cluster):
+    def hand_overs():
+        return [name for name, node in masters.nodes.items()
+                if times(node, "transferring leadership")]
+
+    masters = Masters(cluster).start_all()
+    masters.write("/d", cluster.storage)
+    old = masters.leader()
+    with keeps_pausing(masters[old]):
+        acached.wait_for("another master leads",
+                         lambda: masters.leader() != old, 60, 0.5)
+    with keeps_pausing(masters[masters.leader()]):
+        acached.wait_for("health reports the leader", lambda: (
+            "keeps pausing, and handovers have stopped" in
+            masters.run("admin", "report", check=False).stdout), 90, 0.5)
+    assert hand_overs() == [old]

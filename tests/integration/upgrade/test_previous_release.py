@@ -353,6 +353,8 @@ def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
     (top / "d/symlink").symlink_to("mixed")
     (top / "d/dir").rmdir()
     masters.run("admin", "fsck")  # It compares the masters' namespaces.
+    assert "all reachable; not tested from the master %s," % masters[
+        "first"].address in masters.run("admin", "doctor", check=False).stdout
     p = finalize()
     assert p.returncode == 1
     assert json.loads(p.stdout) == {

@@ -9,7 +9,10 @@ enum { LEADER = 1, SECOND, THIRD, DATA = 7, MODELS = 8, NOW_MS = 1000000 };
 /* ---- pauses ---- */
 
 static struct pause_meter meter;
-static uint64_t now_ms, cpu_ms;
+static uint64_t now_ms;
+static struct thread_use use;
+/* Of each delay, the thread waits this long for so many turns on a CPU. */
+static unsigned queued_ms, turns;
 
 /* The thread is `late_ms` late, having worked for `work_ms`, and then runs on
  * time for `well_ms`. */
@@ -17,13 +20,16 @@ static bool keeps_pausing(unsigned times, unsigned late_ms, unsigned work_ms,
 			  unsigned well_ms, unsigned scale)
 {
 	meter = (struct pause_meter){ 0 };
-	pause_meter_sample(&meter, now_ms = NOW_MS, cpu_ms, scale);
+	pause_meter_sample(&meter, now_ms = NOW_MS, &use, scale);
 	while (times--) {
 		now_ms += PAUSE_SAMPLE_MS + late_ms;
-		pause_meter_sample(&meter, now_ms, cpu_ms += work_ms, scale);
+		use.cpu_ms += work_ms;
+		use.queued_ms += queued_ms;
+		use.preemptions += turns;
+		pause_meter_sample(&meter, now_ms, &use, scale);
 		for (unsigned ms = 0; ms < well_ms; ms += PAUSE_SAMPLE_MS)
 			pause_meter_sample(&meter, now_ms += PAUSE_SAMPLE_MS,
-					   cpu_ms, scale);
+					   &use, scale);
 	}
 	return pause_meter_read(&meter, now_ms, scale).keep_coming;
 }
@@ -51,6 +57,18 @@ static void busy_is_not_pausing(void **state ATTR_UNUSED)
 	assert_false(keeps_pausing(100, 2000, 500, 0, 1)); /* on a shared CPU */
 }
 
+static void taking_turns_on_a_cpu_is_not_pausing(void **state ATTR_UNUSED)
+{
+	queued_ms = 1950;
+	turns = 20;
+	assert_false(keeps_pausing(100, 2000, 50, 0, 1));
+	turns = 1; /* It is starved. */
+	assert_true(keeps_pausing(100, 2000, 50, 0, 1));
+	queued_ms = 300; /* It is stopped on a busy host. */
+	turns = 20;
+	assert_true(keeps_pausing(100, 2000, 50, 0, 1));
+}
+
 static void the_timeout_scale_applies_to_pauses(void **state ATTR_UNUSED)
 {
 	assert_false(keeps_pausing(100, 1000, 0, 0, 4));
@@ -68,6 +86,7 @@ static struct succession_facts facts;
 
 static int setup(void **state ATTR_UNUSED)
 {
+	queued_ms = turns = 0;
 	for (unsigned id = LEADER; id <= THIRD; id++)
 		uses[id][0] = uses[id][1] = STORAGE_USE_HAS_NAMES;
 	for (unsigned id = SECOND; id <= THIRD; id++)
@@ -132,16 +151,21 @@ static void a_pausing_leader_keeps_its_storages(void **state ATTR_UNUSED)
 	facts.leader.pauses = pausing;
 	uses[SECOND][1] = STORAGE_USE_FAILS;
 	assert_decides(HAND_OVER, THIRD);
-	uses[LEADER][1] = STORAGE_USE_SILENT; /* because of its pauses */
+	uses[LEADER][1] = STORAGE_USE_UNKNOWN; /* because of its pauses */
 	assert_decides(HAND_OVER, THIRD);
-	uses[THIRD][1] = STORAGE_USE_SILENT; /* so the storage is down */
+	uses[THIRD][1] = STORAGE_USE_UNKNOWN;
+	assert_decides(NO_CANDIDATE, 0);
+	facts.n_failing =
+		2; /* Its own requests show that the storage is down. */
 	assert_decides(HAND_OVER, SECOND);
 }
 
 static void the_successor_can_use_the_storage(void **state ATTR_UNUSED)
 {
 	leader_loses_data();
-	uses[SECOND][0] = STORAGE_USE_SILENT;
+	uses[SECOND][0] = STORAGE_USE_EMPTY; /* an unmounted file system */
+	assert_decides(HAND_OVER, THIRD);
+	uses[SECOND][0] = STORAGE_USE_UNKNOWN;
 	assert_decides(HAND_OVER, THIRD);
 	assert_int_equal(succession_decide(&facts).mount, DATA);
 	followers[1].pauses = pausing;
@@ -214,6 +238,7 @@ static void an_exchange_does_not_extend_a_hold(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(repeated_pauses_are_noticed),
 	  TEST_WITH(few_or_short_pauses_do_not_count),
 	  TEST_WITH(busy_is_not_pausing),
+	  TEST_WITH(taking_turns_on_a_cpu_is_not_pausing),
 	  TEST_WITH(the_timeout_scale_applies_to_pauses),
 	  TEST_WITH(a_leader_that_works_stays),
 	  TEST_WITH(the_follower_that_pauses_least_takes_over),

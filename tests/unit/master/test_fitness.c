@@ -13,11 +13,11 @@ enum { MOUNT = 1, SURVEY_MS = 20000 };
 
 static bool is_denied[MASTERS];
 static unsigned opens[MASTERS];
-static uint64_t cpu_us;
+static struct thread_use use;
 
-static uint64_t read_cpu_us(void)
+static struct thread_use read_use(void)
 {
-	return cpu_us;
+	return use;
 }
 
 static int open_storage(struct ufs **out, const struct ufs_env *env,
@@ -34,7 +34,7 @@ static int open_storage(struct ufs **out, const struct ufs_env *env,
 
 static void instrument(unsigned i)
 {
-	master(i)->o.cpu_us = read_cpu_us;
+	master(i)->o.thread_use = read_use;
 	master(i)->o.storage.open = open_storage;
 	if (master(i)->term)
 		master(i)->term->mounts.env.open = open_storage;
@@ -70,7 +70,7 @@ static void stall(unsigned mask, unsigned seconds, bool is_busy)
 			if (mask & 1U << i)
 				sim_stop(f.q.at[i].loop);
 		sim_run(f.loop, 1970);
-		cpu_us += is_busy ? 1970000 : 0;
+		use.cpu_ms += is_busy ? 1970 : 0;
 		for (unsigned i = 0; i < MASTERS; i++)
 			if (mask & 1U << i)
 				sim_continue(f.q.at[i].loop);
@@ -162,6 +162,38 @@ static void a_successor_that_is_no_better_stops(void **state ATTR_UNUSED)
 	assert_complains("handovers have stopped");
 }
 
+static void an_idle_storage_that_fails_slowly_only_delays_the_handover(
+	void **state ATTR_UNUSED)
+{
+	begin();
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = 12000,
+						.max_ms = 12000,
+						.fail_per_million = 1000000 });
+	stall(1, 30, false);
+	assert_int_equal(leader(), 0);
+	assert_complains("keeps pausing, and no other master");
+	stall(1, 90, false);
+	assert_int_not_equal(wait_for_leader(), 0);
+	sim_run(f.loop, 12000);
+}
+
+static void a_failed_handover_is_repeated(void **state ATTR_UNUSED)
+{
+	begin();
+	deny_leader();
+	for (unsigned ms = 0; ms < SURVEY_MS; ms++) {
+		if (journal_has_started_transfer(master(0)->journal))
+			break;
+		sim_run(f.loop, 1);
+	}
+	sim_master_crash(&f.q.at[1]);
+	sim_run(f.loop, 5000);
+	assert_int_equal(leader(), 0);
+	sim_run(f.loop, SURVEY_MS);
+	assert_int_equal(leader(), 2);
+}
+
 static void masters_stop_during_a_survey(void **state ATTR_UNUSED)
 {
 	begin();
@@ -179,4 +211,6 @@ TEST_MAIN(TEST_WITH(a_pausing_leader_hands_over),
 	  TEST_WITH(the_leader_stays_until_a_follower_can_use_the_storage),
 	  TEST_WITH(the_hold_outlasts_leaders_and_restarts),
 	  TEST_WITH(a_successor_that_is_no_better_stops),
+	  TEST_WITH(an_idle_storage_that_fails_slowly_only_delays_the_handover),
+	  TEST_WITH(a_failed_handover_is_repeated),
 	  TEST_WITH(masters_stop_during_a_survey))
