@@ -46,10 +46,10 @@ BASIC_MODULES = (
 # modules, except for their failover tests, which cannot run side by side.
 CI_MODULES = (
     "alluxio/test_tour.py",
+    "cache/test_loads_in_a_row.py",
     "cache/test_partial_pins.py",
     "gateways/test_web_ui_forms.py",
     "gateways/test_web_ui_s3.py",
-    "cache/test_loads_in_a_row.py",
     "jobs/test_run*.py",
     "metadata/test_auto_sync.py",
     "metadata/test_missing_names.py",

@@ -22,7 +22,6 @@ struct drop_choice {
 	struct drop_below *d;
 };
 
-<<<<<<< HEAD
 /* The files that a walk has had to leave in the cache. */
 struct drop_left {
 	uint64_t unpersisted_files, unpersisted_bytes;
@@ -30,12 +29,11 @@ struct drop_left {
 	uint64_t absent_files;
 	struct map absent_workers;
 };
-=======
+
 /* Has a worker drop only this block of the file.  Add blocks in ascending
  * order. */
 void drop_choice_add_block(struct drop_choice *c, uint32_t worker,
 			   uint32_t block);
->>>>>>> 58d7ba9e (Let loads follow each other, and limit replicas by block)
 
 struct drop_below {
 	struct loop *loop;
