@@ -40,7 +40,8 @@ CASES = {"small-files": ("small files, first epoch",
          "parquet": ("reading Parquet",),
          "save": ("saving a checkpoint until the job goes on",),
          "store": ("saving a checkpoint until it is stored",),
-         "small-writes": ("writing small files",)}
+         "small-writes": ("writing small files",),
+         "one-writer": ("writing small files, one writer",)}
 ORDER = [case for cases in CASES.values() for case in cases]
 
 
@@ -205,18 +206,32 @@ class Checkpoint(Writing):
 
 
 class SmallWrites(Writing):
+    writers = WRITERS
+
+    def files(self) -> int:
+        return self.world.sizes.latency_files
+
     def classes(self) -> list[type]:
         found = super().classes()
         return found + [systems.AsyncClose] * (systems.Acached in found)
 
     def data_bytes(self) -> int:
-        return self.world.sizes.latency_files * self.world.sizes.file_bytes
+        return self.files() * self.world.sizes.file_bytes
 
     def seconds(self, system):
-        sizes = self.world.sizes
-        return self.call("write_files", top=system.top, threads=WRITERS,
-                         count=sizes.latency_files,
-                         size=sizes.file_bytes)["seconds"]
+        return self.call("write_files", top=system.top, threads=self.writers,
+                         count=self.files(),
+                         size=self.world.sizes.file_bytes)["seconds"]
+
+
+class OneWriter(SmallWrites):
+    """No files share a sync, so this shows the latency of each.  There are
+    fewer files, since some rivals wait for S3 at each close."""
+
+    writers = 1
+
+    def files(self) -> int:
+        return super().files() // 4
 
 
 def tasks(world, formats):
@@ -227,7 +242,7 @@ def tasks(world, formats):
              Model(world, "model"),
              Epochs(world, "parquet", formats, "pyarrow"),
              Stall(world, "save"), Checkpoint(world, "store"),
-             SmallWrites(world, "small-writes")]
+             SmallWrites(world, "small-writes"), OneWriter(world, "one-writer")]
     return [task for task in found if task.name in (world.sizes.rows or CASES)]
 
 

@@ -15,7 +15,9 @@ CAVEATS = (("later epoch", "geesefs", "reads from its own memory"),
            ("the job goes on", "geesefs", "keeps closed files in memory"),
            ("the job goes on", "juicefs", "waits for S3"),
            ("writing small files", "geesefs", "keeps closed files in memory"),
-           ("writing small files", "juicefs", "waits for S3"))
+           ("writing small files", "juicefs", "waits for S3"),
+           ("one writer", "geesefs", "keeps closed files in memory"),
+           ("one writer", "juicefs", "waits for S3"))
 COLOURS = {"acached": "#0b6bcb", "best rival": "#d9822b",
            "local disk": "#9aa4ae"}
 # The chart's layout, in pixels.

@@ -166,12 +166,13 @@ def test_real_libraries_are_compared_with_direct_s3(tmp_path):
 def test_the_overview_has_each_task_under_an_ordinary_account(tmp_path):
     result = run_tiny("overview", tmp_path, "--published")
     for system in "acached", "native":
-        assert len(rows_of(result, system=system)) == 12
+        assert len(rows_of(result, system=system)) == 13
     ours = rows_of(result, system="acached")
     assert all(r["uid"] for r in ours)
     assert sum("checkpoint" in r["case"] for r in ours) == 2
-    deferred, = rows_of(result, system="acached (async_close)")
-    assert deferred["case"] == "writing small files"
+    deferred = rows_of(result, system="acached (async_close)")
+    assert [r["case"] for r in deferred] == [
+        "writing small files", "writing small files, one writer"]
 
     again = run_tiny("overview", tmp_path, "--published", "--rows", "in-order")
     assert [r["case"] for r in again["rows"] if r not in result["rows"]] == \
