@@ -39,7 +39,9 @@ void loop_post(struct loop *l, struct task *t, task_fn run)
 	t->run = run;
 	mutex_lock(&l->mutex);
 	list_push_back(&l->posted, &t->link);
-	l->ops->wake(l); /* locked, since the task may end the loop */
+	/* Locked, since the task may end the loop.  wake() may release the
+	 * mutex while it keeps the loop alive in another way. */
+	l->ops->wake(l);
 	mutex_unlock(&l->mutex);
 }
 

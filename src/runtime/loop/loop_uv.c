@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <sched.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
@@ -33,9 +34,16 @@ struct real {
 	struct measure measure;
 	struct loop loop;
 	uv_loop_t uv;
-	uv_async_t wake;
 	uv_timer_t timer;
 	uv_idle_t soon; /* runs: something is due already */
+	bool runs_once; /* in loop_uv_run_once() */
+
+	/* Other threads wake the loop with an eventfd.  With a uv_async_t, the
+	 * loop would spin until the thread that it has preempted runs again. */
+	int wake_fd;
+	uv_poll_t wake;
+	atomic_bool woken; /* `wake_fd` is readable, or about to be. */
+	unsigned wakers;   /* threads in real_wake(); protected by loop.mutex */
 
 	struct mutex inside; /* see loop_uv_serve() */
 	bool shared, needs_turn;
@@ -55,11 +63,6 @@ static uint64_t real_now_ms(const struct loop *l)
 static uint64_t real_clock_us(const struct loop *l ATTR_UNUSED)
 {
 	return uv_hrtime() / 1000;
-}
-
-static void real_wake(struct loop *l)
-{
-	uv_async_send(&to_real(l)->wake);
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -86,9 +89,55 @@ static void real_wake_at(struct loop *l, uint64_t at_ms)
 		uv_idle_start(&r->soon, on_soon);
 }
 
-static void on_wake(uv_async_t *async)
+static void real_signal(struct real *r)
 {
-	loop_turn(&container_of(async, struct real, wake)->loop);
+	if (!atomic_exchange(&r->woken, true))
+		(void)eventfd_write(r->wake_fd, 1);
+}
+
+/*
+ * The loop's own thread needs no system call.  The exception is a single turn,
+ * which would run the task first and then wait for something else.
+ *
+ * Another thread releases loop.mutex meanwhile.  The woken thread often
+ * preempts it, and needs that mutex at once.
+ */
+static void real_wake(struct loop *l)
+{
+	struct real *r = to_real(l);
+
+	if (l->owner == loop_this_thread() && !r->runs_once) {
+		uv_idle_start(&r->soon, on_soon);
+		r->needs_turn = true;
+	} else if (!r->woken) {
+		r->wakers++;
+		mutex_unlock(&l->mutex);
+		real_signal(r);
+		mutex_lock(&l->mutex);
+		r->wakers--;
+	}
+}
+
+/* A task may end the loop before the thread that has posted it is done. */
+static void real_await_wakers(struct real *r)
+{
+	mutex_lock(&r->loop.mutex);
+	while (r->wakers) {
+		mutex_unlock(&r->loop.mutex);
+		sched_yield();
+		mutex_lock(&r->loop.mutex);
+	}
+	mutex_unlock(&r->loop.mutex);
+}
+
+static void on_wake(uv_poll_t *wake, int status ATTR_UNUSED,
+		    int events ATTR_UNUSED)
+{
+	struct real *r = container_of(wake, struct real, wake);
+
+	(void)eventfd_read(r->wake_fd, &(eventfd_t){ 0 });
+	r->woken = false;
+	loop_turn(&r->loop);
 }
 
 static const struct loop_ops real_ops = {
@@ -168,17 +217,21 @@ struct loop *loop_uv_try_new(void)
 
 	if (!r)
 		abort();
-	rv = look_for_descriptors();
+	r->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	rv = r->wake_fd < 0 ? -errno : look_for_descriptors();
 	if (!rv)
 		rv = uv_loop_init(&r->uv);
 	if (rv) {
+		if (r->wake_fd >= 0)
+			close(r->wake_fd);
 		free(r);
 		errno = -rv;
 		return NULL;
 	}
 	if (uv_timer_init(&r->uv, &r->timer) ||
 	    uv_idle_init(&r->uv, &r->soon) ||
-	    uv_async_init(&r->uv, &r->wake, on_wake))
+	    uv_poll_init(&r->uv, &r->wake, r->wake_fd) ||
+	    uv_poll_start(&r->wake, UV_READABLE, on_wake))
 		abort(); /* none needs a descriptor by now */
 	/* It spins before it sleeps, since it is held for microseconds. */
 	r->inside = (struct mutex){ PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP };
@@ -203,6 +256,7 @@ struct loop *loop_uv_new(void)
 void loop_uv_abandon(struct loop *l)
 {
 	close(uv_backend_fd(&to_real(l)->uv));
+	close(to_real(l)->wake_fd);
 }
 
 /* Makes the calling thread the owner, and returns the previous one. */
@@ -227,7 +281,9 @@ void loop_uv_run_once(struct loop *l)
 {
 	const void *previous = real_take(l);
 
+	to_real(l)->runs_once = true;
 	uv_run(loop_uv(l), UV_RUN_ONCE);
+	to_real(l)->runs_once = false;
 	l->owner = previous;
 }
 
@@ -293,7 +349,7 @@ void loop_uv_leave(struct loop *l)
 
 	real_unlock(r);
 	if (wakes)
-		real_wake(l);
+		real_signal(r);
 }
 
 void loop_uv_need_turn(struct loop *l)
@@ -316,6 +372,7 @@ void loop_uv_free(struct loop *l)
 {
 	struct real *r = to_real(l);
 
+	real_await_wakers(r);
 	uv_close((uv_handle_t *)&r->wake, NULL);
 	uv_close((uv_handle_t *)&r->timer, NULL);
 	uv_close((uv_handle_t *)&r->soon, NULL);
@@ -324,6 +381,7 @@ void loop_uv_free(struct loop *l)
 	uv_run(&r->uv, UV_RUN_DEFAULT);
 	if (uv_loop_close(&r->uv))
 		abort(); /* somebody left a handle open */
+	close(r->wake_fd);
 	loop_close(l);
 	free(r);
 }
