@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -27,11 +28,22 @@ struct batch {
 	pthread_cond_t done;
 };
 
+/*
+ * A thread that waits for work.  Whoever takes it off the list posts `wake`.
+ *
+ * A shared condition variable would wake the thread with the coldest CPU cache.
+ * In glibc, signalling one can also block until an earlier waiter has run.
+ */
+struct idler {
+	struct list link;
+	sem_t wake;
+};
+
 struct workpool {
 	struct mutex mutex;
-	pthread_cond_t changed;
 
 	/* Protected by mutex. */
+	struct list idlers; /* the most recent one first */
 	struct list queued;
 	struct list background; /* runs when `queued` is empty */
 	unsigned overtaken;     /* of the first in `background` */
@@ -69,20 +81,51 @@ static void pool_overtake_locked(struct workpool *pool)
 	pool->overtaken = 0;
 }
 
+/* Returns whether it was woken.  A step of the wall clock only changes when an
+ * unneeded thread ends. */
+static bool idler_wait_for(struct idler *self, uint64_t ms)
+{
+	const uint64_t ns = clock_read_ns(CLOCK_REALTIME) + ms * 1000000;
+	const struct timespec until = { (time_t)(ns / 1000000000),
+					(long)(ns % 1000000000) };
+
+	return sem_timedwait(&self->wake, &until) == 0;
+}
+
 /* Waits for a change.  Returns false instead if this thread should end. */
 static bool pool_wait_locked(struct workpool *pool)
 {
-	const uint64_t ms = pool->needed_ms + pool->o.idle_ms;
-	const struct timespec until = { (time_t)(ms / 1000),
-					(long)(ms % 1000) * 1000000 };
+	const bool may_end = pool->o.idle_ms && pool->n_threads > 1;
+	const uint64_t left_ms =
+		excess(pool->needed_ms + pool->o.idle_ms, clock_now_ms());
+	struct idler self;
+	bool woken;
 
-	if (!pool->o.idle_ms || pool->n_threads == 1)
-		pthread_cond_wait(&pool->changed, &pool->mutex.os);
-	else if (clock_now_ms() < ms)
-		pthread_cond_timedwait(&pool->changed, &pool->mutex.os, &until);
-	else
+	if (may_end && !left_ms)
 		return false;
+	lock_must(sem_init(&self.wake, 0, 0));
+	list_push_front(&pool->idlers, &self.link);
+	mutex_unlock(&pool->mutex);
+	woken = may_end ? idler_wait_for(&self, left_ms)
+			: sem_wait(&self.wake) == 0;
+	mutex_lock(&pool->mutex);
+	/* If it is off the list, a post is under way, which needs no lock. */
+	while (!woken && list_empty(&self.link))
+		woken = sem_wait(&self.wake) == 0;
+	list_remove(&self.link);
+	lock_must(sem_destroy(&self.wake));
 	return true;
+}
+
+/* Unlocks first, since the thread that wakes up needs the lock at once. */
+static void pool_unlock_and_wake(struct workpool *pool)
+{
+	struct list *link = list_pop_front(&pool->idlers);
+
+	mutex_unlock(&pool->mutex);
+	if (link)
+		lock_must(
+			sem_post(&list_entry(link, struct idler, link)->wake));
 }
 
 static void pool_leave_locked(struct workpool *pool)
@@ -191,17 +234,13 @@ static int pool_new(struct workpool **out, const char *name, unsigned threads,
 {
 	struct workpool *pool = calloc(
 		1, sizeof(*pool) + (o->usual + o->spare) * sizeof(pthread_t));
-	pthread_condattr_t attr;
 	int rv = 0;
 
 	assert(threads <= o->usual && (threads || !o->usual));
 	if (!pool)
 		abort();
 	mutex_init(&pool->mutex);
-	lock_must(pthread_condattr_init(&attr));
-	lock_must(pthread_condattr_setclock(&attr, CLOCK_MONOTONIC));
-	lock_must(pthread_cond_init(&pool->changed, &attr));
-	pthread_condattr_destroy(&attr);
+	list_init(&pool->idlers);
 	list_init(&pool->queued);
 	list_init(&pool->background);
 	list_init(&pool->batches);
@@ -240,8 +279,7 @@ int workpool_new_elastic(struct workpool **out, const char *name,
 /* A loop that submits work must not wait for many threads to start. */
 static void pool_yield_locked(struct workpool *pool)
 {
-	mutex_unlock(&pool->mutex);
-	pthread_cond_signal(&pool->changed);
+	pool_unlock_and_wake(pool);
 	mutex_lock(&pool->mutex);
 }
 
@@ -314,9 +352,7 @@ static void pool_submit(struct workpool *pool, struct list *queue,
 	list_push_back(queue, &t->link);
 	pool->n_tasks++;
 	pool_grow_locked(pool, pool->n_helping);
-	mutex_unlock(&pool->mutex);
-	/* Unlocked: who wakes up needs the lock at once. */
-	pthread_cond_signal(&pool->changed);
+	pool_unlock_and_wake(pool);
 }
 
 void workpool_submit(struct workpool *pool, struct loop *loop, struct task *t,
@@ -354,7 +390,8 @@ void workpool_close(struct workpool *pool)
 
 	mutex_lock(&pool->mutex);
 	pool->closing = true;
-	pthread_cond_broadcast(&pool->changed);
+	while (!list_empty(&pool->idlers))
+		pool_yield_locked(pool);
 	mutex_unlock(&pool->mutex);
 	for (i = 0; i < pool->n_threads; i++)
 		lock_must(pthread_join(pool->threads[i], NULL));
@@ -363,7 +400,6 @@ void workpool_close(struct workpool *pool)
 		t = list_entry(link, struct task, link);
 		loop_post(t->loop, t, t->run);
 	}
-	pthread_cond_destroy(&pool->changed);
 	mutex_close(&pool->mutex);
 	free(pool);
 }
