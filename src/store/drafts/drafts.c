@@ -8,7 +8,8 @@
  * files, and need no lock.
  *
  * Jobs of different logs run in parallel.  There are enough threads for the
- * file system to combine many syncs into one group commit.
+ * file system to combine many syncs into one group commit.  Closes arrive in
+ * groups and cost less than waking a thread, so a batch of them shares one.
  *
  * Failures: a lack of space or a disk error leaves the tables unchanged.
  */
@@ -26,6 +27,8 @@
 #include "runtime/report/log.h"
 
 #define THREADS 16 /* per directory; most of them wait for syncs */
+/* Closes per batch.  A further write to one of the logs waits for them all. */
+#define CLOSES_MAX 32
 
 /* A new draft shares the log of its base only if that log is at most twice as
  * large as the base, plus this many bytes. */
@@ -60,6 +63,14 @@ struct draft_job {
 	/* Set if dropping a log's last branch turns it into a cached file. */
 	uint32_t *sums;
 	bool in_data_file, verified;
+};
+
+/* The closes in one folder that were started in one turn of the loop. */
+struct close_batch {
+	struct task task;
+	struct draft_folder *folder;
+	unsigned n;
+	struct draft_job *jobs[CLOSES_MAX];
 };
 
 static void job_start(struct draft_job *job);
@@ -502,7 +513,6 @@ static ssize_t job_work(struct task *t)
 		  : 0;
 }
 
-/* Idle threads take turns, so a lone writer is cheapest with few of them. */
 static struct workpool *pool_of(struct dir *d)
 {
 	const unsigned threads = d->store->threads ? THREADS : 0;
@@ -513,18 +523,65 @@ static struct workpool *pool_of(struct dir *d)
 	return d->drafting;
 }
 
+static ssize_t close_batch_work(struct task *t)
+{
+	struct close_batch *b = container_of(t, struct close_batch, task);
+
+	for (unsigned i = 0; i < b->n; i++)
+		b->jobs[i]->task.status = job_work(&b->jobs[i]->task);
+	return 0;
+}
+
+static void on_close_batch_done(struct task *t)
+{
+	struct close_batch *b = container_of(t, struct close_batch, task);
+
+	for (unsigned i = 0; i < b->n; i++) {
+		if (t->status) /* The pool has cancelled the batch. */
+			b->jobs[i]->task.status = t->status;
+		on_job_done(&b->jobs[i]->task);
+	}
+	free(b);
+}
+
+static void on_close_batch_due(struct task *t)
+{
+	struct close_batch *b = container_of(t, struct close_batch, task);
+	struct dir *d = b->folder->dir;
+
+	if (b->folder->closes == b)
+		b->folder->closes = NULL;
+	workpool_submit(pool_of(d), d->store->loop, t, close_batch_work,
+			on_close_batch_done);
+}
+
+static void close_batch_add(struct draft_folder *folder, struct draft_job *job)
+{
+	struct close_batch *b = folder->closes;
+
+	if (!b || b->n == CLOSES_MAX) {
+		b = folder->closes = mem_alloc(sizeof(*b));
+		b->folder = folder;
+		loop_post(job->store->loop, &b->task, on_close_batch_due);
+	}
+	b->jobs[b->n++] = job;
+}
+
 static void job_start(struct draft_job *job)
 {
 	const int rv = plan(job);
+	struct draft_folder *folder = job->branch->log->named.folder;
 	struct loop *loop = job->store->loop;
 
-	if (!rv) {
-		workpool_submit(pool_of(job->branch->log->named.folder->dir),
-				loop, &job->task, job_work, on_job_done);
-		return;
+	if (rv) {
+		job->task.status = rv;
+		loop_post(loop, &job->task, on_job_done);
+	} else if (job->kind == JOB_CLOSE) {
+		close_batch_add(folder, job);
+	} else {
+		workpool_submit(pool_of(folder->dir), loop, &job->task,
+				job_work, on_job_done);
 	}
-	job->task.status = rv;
-	loop_post(loop, &job->task, on_job_done);
 }
 
 static void job_submit(struct store *s, struct store_draft_req *req,

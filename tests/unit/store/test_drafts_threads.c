@@ -6,6 +6,7 @@
 
 #include "draft_fixture.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -119,11 +120,8 @@ static void write_next(struct writer *w, uint64_t offset)
 	store_draft_write(f.store, &w->req, on_written);
 }
 
-static void drafts_that_share_a_log_do_not_interfere(void **state ATTR_UNUSED)
+static void begin_with_threads(void)
 {
-	unsigned i, n_kept = 0;
-	ssize_t n;
-
 	workload_use_memory();
 	f = (struct fixture){ .capacity = 8 * MIB,
 			      .evictor = "lru",
@@ -132,6 +130,23 @@ static void drafts_that_share_a_log_do_not_interfere(void **state ATTR_UNUSED)
 			      .parent = tempdir_make() };
 	f.dir = mem_printf("%s/cache", f.parent);
 	store_start();
+}
+
+static void end_with_threads(void)
+{
+	script_drop_all();
+	store_stop();
+	loop_uv_free(f.loop);
+	free(f.dir);
+	tempdir_remove(f.parent);
+}
+
+static void drafts_that_share_a_log_do_not_interfere(void **state ATTR_UNUSED)
+{
+	unsigned i, n_kept = 0;
+	ssize_t n;
+
+	begin_with_threads();
 	for (i = 0; i < 8; i++)
 		assert_int_equal(fill(1000 + i, MIB), MIB);
 	pattern(1, 0, bytes, sizeof(bytes));
@@ -148,11 +163,51 @@ static void drafts_that_share_a_log_do_not_interfere(void **state ATTR_UNUSED)
 	print_message("%u drafts shared a log, %u were kept, %u reads\n",
 		      n_shared, n_kept, n_read);
 	assert_true(n_read > 0);
-	script_drop_all();
-	store_stop();
-	loop_uv_free(f.loop);
-	free(f.dir);
-	tempdir_remove(f.parent);
+	end_with_threads();
 }
 
-TEST_MAIN(TEST(drafts_that_share_a_log_do_not_interfere))
+static unsigned count_threads(void)
+{
+	DIR *tasks = opendir("/proc/self/task");
+	unsigned n = 0;
+
+	assert_non_null(tasks);
+	while (readdir(tasks))
+		n++;
+	closedir(tasks);
+	return n;
+}
+
+static void on_closed(struct store_draft_req *req ATTR_UNUSED, int code)
+{
+	assert_int_equal(code, 0);
+	n_busy--;
+}
+
+/* They fill three batches.  The pool starts a thread for each that it gets. */
+static void many_closes_share_few_threads(void **state ATTR_UNUSED)
+{
+	static struct store_draft_req closes[70];
+	struct store_draft_state st;
+	unsigned i, threads;
+
+	begin_with_threads();
+	for (i = 1; i <= ARRAY_SIZE(closes); i++)
+		assert_int_equal(draft_put(i, 1, i, 0, 100, true), 0);
+	threads = count_threads();
+	for (n_busy = 0; n_busy < ARRAY_SIZE(closes); n_busy++) {
+		closes[n_busy].draft = n_busy + 1;
+		store_draft_close(f.store, &closes[n_busy], on_closed);
+	}
+	while (n_busy)
+		loop_uv_run_once(f.loop);
+	assert_in_range(count_threads(), 0, threads + 3);
+	store_stop();
+	store_start();
+	for (i = 1; i <= ARRAY_SIZE(closes); i++)
+		assert_true(store_draft_state(f.store, i, &st) && st.closed);
+	end_with_threads();
+}
+
+TEST_MAIN(TEST(drafts_that_share_a_log_do_not_interfere),
+	  TEST(many_closes_share_few_threads))
