@@ -154,7 +154,8 @@ static const struct cli_flag copy_flags[] = {
 	{ 'f', "force", NULL, "overwrite existing files" },
 	{ 'p', "preserve", NULL,
 	  "preserve owner, group, mode and modification time" },
-	{ 't', "thread", "N", "copy N files in parallel (default: 16)" },
+	{ 't', "thread", "N",
+	  "copy N files in parallel (default: 16 large or 256 small ones)" },
 	{ OPT_BUFFER_SIZE, "buffersize", "BYTES", IGNORED },
 	{ 0 },
 };

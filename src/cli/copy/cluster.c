@@ -276,8 +276,7 @@ static void on_created(struct cluster_call *call, int code, const void *reply)
 	if (plan.type == WRITE_CACHE_THROUGH || plan.type == WRITE_THROUGH)
 		f->item->root->through = true;
 	f->storage_later = plan.type == WRITE_CACHE_THROUGH;
-	if (!f->writer_memory)
-		f->writer_memory = mem_resize(NULL, WRITER_MEMORY, 1);
+	f->writer_memory = mem_resize(NULL, WRITER_MEMORY, 1);
 	f->writer = writer_new(f->copy->cli->client,
 			       &(struct writer_options){
 				       .memory = f->writer_memory,
@@ -333,7 +332,9 @@ static void close_writer(struct copy_file *f)
 {
 	if (f->writer)
 		writer_close(f->writer);
+	free(f->writer_memory);
 	f->writer = NULL;
+	f->writer_memory = NULL;
 }
 
 static void on_committed(struct writer_op *op, ssize_t result)

@@ -16,17 +16,24 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "cli/copy/side.h"
 #include "cli/persist_wait.h"
 #include "core/temp_name.h"
 #include "runtime/loop/loop_uv.h"
+#include "runtime/system/rlimits.h"
 
 #define TICK_MS      100
 #define DISK_THREADS 8
 /* Files in flight may fill at most a quarter of the smallest worker. */
 #define CAPACITY_DIVISOR 4
+/* By default the files in flight have as many buffers as so many large ones. */
+#define LARGE_FILES  16
+#define FILE_BUFFERS ((uint64_t)COPY_CHUNKS * COPY_CHUNK)
+/* Their share of `ulimit -n` and of `ulimit -v`. */
+#define RLIMIT_DIVISOR 4
 
 /* Paths. */
 
@@ -334,6 +341,55 @@ static int on_workers(void *arg, const void *reply)
 	return 0;
 }
 
+/* Reading many files at once must not exceed a source's limit on requests. */
+static int on_mounts(void *arg, const void *reply)
+{
+	const schema_mount_info_array *all =
+		&((const struct mounts_reply *)reply)->mounts;
+	struct copy *c = arg;
+
+	for (const struct mount_info *m = all->at; m < all->at + all->n; m++) {
+		char *path = mem_strn(m->path.ptr, m->path.len);
+
+		for (size_t i = 0; m->background_requests && i < c->n_roots;
+		     i++) {
+			const struct copy_place *from = &c->roots[i]->from;
+
+			if (from->side == &copy_cluster &&
+			    (is_within(from->path, path) ||
+			     is_within(path, from->path)))
+				c->parallel = (unsigned)least(
+					c->parallel, m->background_requests);
+		}
+		free(path);
+	}
+	return 0;
+}
+
+/* A small file mostly waits for round trips, so many are copied at once. */
+static void choose_parallel(struct copy *c)
+{
+	const uint64_t spare =
+		least(rlimits_descriptors() / RLIMIT_DIVISOR,
+		      rlimits_address_space() / RLIMIT_DIVISOR / WRITER_MEMORY);
+
+	c->parallel = spare > LARGE_FILES
+			      ? (unsigned)least(spare, COPY_PARALLEL_MAX)
+			      : LARGE_FILES;
+	c->max_buffered = LARGE_FILES * FILE_BUFFERS;
+	if (c->count.files > 1)
+		cli_call(c->cli, client_mounts(), on_mounts, c);
+}
+
+static bool has_room_for(const struct copy *c, const struct copy_item *item)
+{
+	return !c->in_flight ||
+	       (c->in_flight < c->parallel &&
+		c->bytes_in_flight + item->length <= c->max_bytes_in_flight &&
+		c->buffered + least(item->length, FILE_BUFFERS) <=
+			c->max_buffered);
+}
+
 static void begin_files(struct copy *c)
 {
 	struct copy_file *f = c->files;
@@ -343,14 +399,13 @@ static void begin_files(struct copy *c)
 		item = &c->items[c->next];
 		if (item->state != COPY_PENDING)
 			continue;
-		if (c->in_flight == c->parallel ||
-		    (c->in_flight && c->bytes_in_flight + item->length >
-					     c->max_bytes_in_flight))
+		if (!has_room_for(c, item))
 			return;
 		while (f->item)
 			f++;
 		c->in_flight++;
 		c->bytes_in_flight += f->counted = item->length;
+		c->buffered += least(f->counted, FILE_BUFFERS);
 		copy_file_start(f, c, item);
 	}
 }
@@ -370,6 +425,7 @@ void copy_file_ended(struct copy_file *f)
 	}
 	c->in_flight--;
 	c->bytes_in_flight -= f->counted;
+	c->buffered -= least(f->counted, FILE_BUFFERS);
 	f->item = NULL;
 	begin_files(c);
 	if (!c->in_flight)
@@ -386,17 +442,16 @@ static void on_writers_finished(void *owner)
 
 static void copy_files(struct copy *c)
 {
-	unsigned i;
 	int rv = workpool_new(&c->disk, "copy", DISK_THREADS);
 
 	if (rv) {
 		cli_fail(c->cli, "cannot start threads: %s", err_text(rv));
 		return;
 	}
+	c->max_bytes_in_flight = c->max_buffered = UINT64_MAX;
 	if (!c->parallel)
-		c->parallel = COPY_PARALLEL;
+		choose_parallel(c);
 	c->files = mem_array(c->parallel, sizeof(*c->files));
-	c->max_bytes_in_flight = UINT64_MAX;
 	if (c->count.files > 1 && c->roots[0]->to.side == &copy_cluster)
 		cli_call(c->cli, client_workers(), on_workers, c);
 	begin_files(c);
@@ -406,8 +461,6 @@ static void copy_files(struct copy *c)
 	writers_finish(c->cli->client, on_writers_finished, c);
 	while (c->in_flight)
 		loop_uv_run(c->cli->loop);
-	for (i = 0; i < c->parallel; i++)
-		copy_file_close(&c->files[i]);
 	free(c->files);
 	c->files = NULL;
 	workpool_close(c->disk);

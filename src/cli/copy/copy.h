@@ -14,8 +14,7 @@
 #include "cli/cli.h"
 #include "cli/progress.h"
 
-#define COPY_PARALLEL     16 /* default number of files in flight */
-#define COPY_PARALLEL_MAX 256
+#define COPY_PARALLEL_MAX 256 /* files in flight */
 
 struct copy_side;
 extern const struct copy_side copy_local, copy_cluster;
@@ -54,7 +53,7 @@ struct copy {
 	bool replace;  /* overwrite existing files and links */
 	bool preserve; /* owner, mode, time; in the namespace also xattrs */
 	enum write_type type;
-	unsigned parallel; /* 0: COPY_PARALLEL */
+	unsigned parallel; /* 0: as many as suit the sizes of the files */
 
 	struct copy_root **roots;
 	size_t n_roots;
@@ -71,6 +70,7 @@ struct copy {
 	struct copy_file *files; /* `parallel` slots, while copying files */
 	unsigned in_flight;
 	uint64_t bytes_in_flight, max_bytes_in_flight;
+	uint64_t buffered, max_buffered; /* of those bytes, in chunks */
 	bool stopping; /* start no more files, and cancel those in flight */
 };
 

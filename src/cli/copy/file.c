@@ -99,12 +99,12 @@ static void begin_reads(struct copy_file *f)
 		chunk = chunk_at(f, f->read_to);
 		if (chunk->state != CHUNK_FREE)
 			return;
-		if (!chunk->buf)
-			chunk->buf = mem_resize(NULL, COPY_CHUNK, 1);
 		left = f->item->length - f->read_to;
 		chunk->file = f;
 		chunk->offset = f->read_to;
 		chunk->len = left < COPY_CHUNK ? left : COPY_CHUNK;
+		if (!chunk->buf) /* No later chunk is longer. */
+			chunk->buf = mem_resize(NULL, chunk->len, 1);
 		chunk->state = CHUNK_READING;
 		f->read_to += chunk->len;
 		f->item->root->from.side->read(chunk);
@@ -132,8 +132,11 @@ static void file_end(struct copy_file *f)
 
 	if (f->from_fd >= 0)
 		close(f->from_fd);
-	for (i = 0; i < COPY_CHUNKS; i++)
+	for (i = 0; i < COPY_CHUNKS; i++) {
 		f->chunks[i].state = CHUNK_FREE;
+		free(f->chunks[i].buf);
+		f->chunks[i].buf = NULL;
+	}
 	free(f->from);
 	free(f->to);
 	free(f->temporary);
@@ -195,13 +198,4 @@ void copy_file_stop(struct copy_file *f)
 		if (chunk->state == CHUNK_READING &&
 		    f->item->root->from.side->cancel_read)
 			f->item->root->from.side->cancel_read(chunk);
-}
-
-void copy_file_close(struct copy_file *f)
-{
-	size_t i;
-
-	for (i = 0; i < COPY_CHUNKS; i++)
-		free(f->chunks[i].buf);
-	free(f->writer_memory);
 }

@@ -24,8 +24,7 @@ struct copy_chunk {
 	struct writer_op write;
 };
 
-/* A slot that copies one file at a time.  Its buffers are reused for the next
- * file. */
+/* A slot that copies one file at a time. */
 struct copy_file {
 	struct copy *copy;
 	struct copy_item *item; /* NULL: the slot is free */
@@ -124,7 +123,6 @@ void copy_file_start(struct copy_file *f, struct copy *c,
  * stopping. */
 void copy_file_stop(struct copy_file *f);
 void copy_file_ended(struct copy_file *f);
-void copy_file_close(struct copy_file *f);
 /* Sets `err` to the message for a failure at `path`.  Returns `code`. */
 int copy_set_error(struct err *err, int code, const char *path,
 		   const char *why);

@@ -44,6 +44,11 @@ uint64_t rlimits_file_size(void)
 	return rlimits_get(RLIMIT_FSIZE);
 }
 
+uint64_t rlimits_descriptors(void)
+{
+	return rlimits_get(RLIMIT_NOFILE);
+}
+
 /* By default a thread's stack has the size of `ulimit -s`, which some sites set
  * to gigabytes.  SMALL_STACK is what it gets if that is unlimited. */
 static void rlimits_bound_stacks(uint64_t space)
@@ -101,8 +106,7 @@ unsigned rlimits_spare_threads(void)
 
 	n = least(n, cgroup_limit("", "pids", "pids.max", rlimits_tasks_in));
 	n = least(n, cgroup_limit("", "", "pids.max", rlimits_tasks_in));
-	n = least(n / TASKS_SHARE,
-		  rlimits_get(RLIMIT_NOFILE) / DESCRIPTORS_SHARE);
+	n = least(n / TASKS_SHARE, rlimits_descriptors() / DESCRIPTORS_SHARE);
 	n = least(n, rlimits_address_space() / STACKS_SHARE / USUAL_STACK);
 	return (unsigned)least(n, MANY_THREADS);
 }

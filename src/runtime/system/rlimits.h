@@ -13,6 +13,8 @@
 /* In bytes; UINT64_MAX if there is no limit. */
 uint64_t rlimits_address_space(void);
 uint64_t rlimits_file_size(void);
+/* How many files the process may have open (ulimit -n). */
+uint64_t rlimits_descriptors(void);
 
 /* Call before a role starts threads.  Keeps their stacks and malloc arenas to a
  * share of the address space, however many cores the host has. */
