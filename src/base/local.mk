@@ -12,6 +12,7 @@ libbase_a_SOURCES += %D%/err.c %D%/err.h
 libbase_a_SOURCES += %D%/hub_options.h
 libbase_a_SOURCES += %D%/kept_name.h
 libbase_a_SOURCES += %D%/list.h
+libbase_a_SOURCES += %D%/limit.c %D%/limit.h
 libbase_a_SOURCES += %D%/map.c %D%/map.h
 libbase_a_SOURCES += %D%/mem.c %D%/mem.h
 libbase_a_SOURCES += %D%/option.c %D%/option.h

@@ -63,6 +63,7 @@ libcore_a_SOURCES += %D%/namespace/persist/refusals.c %D%/namespace/persist/refu
 libcore_a_SOURCES += %D%/namespace/persist/route.c
 libcore_a_SOURCES += %D%/namespace/persist/tags.h
 libcore_a_SOURCES += %D%/namespace/persist/route.h
+libcore_a_SOURCES += %D%/namespace/persist/width.h
 libcore_a_SOURCES += %D%/namespace/persist/written.h
 libcore_a_SOURCES += %D%/namespace/policy/rule_tree.c %D%/namespace/policy/rule_tree.h
 libcore_a_SOURCES += %D%/namespace/policy/rules.c %D%/namespace/policy/rules.h

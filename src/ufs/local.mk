@@ -66,7 +66,6 @@ libufs_a_SOURCES += %D%/http/http_write.c %D%/http/http_write.h
 libufs_a_SOURCES += %D%/http/keys.c %D%/http/keys.h
 libufs_a_SOURCES += %D%/http/key_guess.c %D%/http/key_guess.h
 libufs_a_SOURCES += %D%/http/key_ranges.c %D%/http/key_ranges.h
-libufs_a_SOURCES += %D%/http/limit.c %D%/http/limit.h
 libufs_a_SOURCES += %D%/http/login_command.c %D%/http/login_command.h
 libufs_a_SOURCES += %D%/http/login_process.c %D%/http/login_process.h
 libufs_a_SOURCES += %D%/http/pace.c %D%/http/pace.h

@@ -1,21 +1,34 @@
 /*
  * Limits the calls that each storage has in flight.
  *
- * A storage has CALLS_PER_WORKER slots for each live worker, unless its mount
- * configures fewer.  Only a worker that has the draft uploads it, so the slots
- * are not divided evenly.  One worker may take up to LANE_CALLS of them.  Its
- * further uploads are *parked* in its *lane*, where they do not block the
- * queues for other workers.
+ * A storage has CALLS_PER_WORKER slots for each live worker.  Small operations
+ * mostly wait for round trips, so they may use up to WINDOW_MAX slots however
+ * few workers there are.  That *window* grows only while their calls take no
+ * longer for it (base/limit.h).  Otherwise they would queue in the driver or in
+ * a small server, where they delay reads and urgent uploads, and time out.
+ *
+ * A mount may also limit its requests.  A call counts as one, and that of a
+ * tree as many (core/namespace/persist/width.h).
+ *
+ * Only a worker that has the draft uploads it, so the slots are not divided
+ * evenly.  One worker may take up to LANE_CALLS of them.  Its further uploads
+ * are *parked* in its *lane*, where they do not block the queues for other
+ * workers.
  */
 
 #include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/width.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/state.h"
 
 enum {
 	CALLS_PER_WORKER = 64,
+	WINDOW_MAX = 256,
+	SMALL_BYTES = 1 << 20,
 	/* A quarter of the calls that a connection accepts, which leaves some
 	 * for other mounts. */
 	LANE_CALLS = 1024,
@@ -33,6 +46,7 @@ struct persist_lane {
 void slots_init(struct persist_slots *s)
 {
 	*s = (struct persist_slots){ 0 };
+	limit_init(&s->window, CALLS_PER_WORKER, CALLS_PER_WORKER, WINDOW_MAX);
 	list_init(&s->open_lanes);
 }
 
@@ -52,15 +66,75 @@ void slots_close(struct persist_slots *s)
 	map_close(&s->lanes);
 }
 
+static unsigned slots_window(const struct persist_slots *s,
+			     unsigned live_workers)
+{
+	return MAX(s->window.now, CALLS_PER_WORKER * live_workers);
+}
+
 unsigned slots_limit(const struct persist_slots *s, unsigned live_workers)
 {
-	const unsigned limit = CALLS_PER_WORKER * live_workers;
+	const unsigned limit = slots_window(s, live_workers);
 
 	return s->configured && s->configured < limit ? s->configured : limit;
 }
 
-void slots_take(struct persist_slots *s, uint32_t worker)
+enum op_extent slots_extent_of(const struct persist_op_view *v)
 {
+	if (v->kind == PERSIST_OP_DELETE_TREE ||
+	    (v->kind == PERSIST_OP_MOVE && S_ISDIR(v->mode)))
+		return EXTENT_TREE;
+	return v->kind != PERSIST_OP_DELETE && v->length > SMALL_BYTES
+		       ? EXTENT_LARGE
+		       : EXTENT_SMALL;
+}
+
+static unsigned slots_requests_of(const struct persist_slots *s,
+				  const struct scheduled_op *op)
+{
+	return op->extent == EXTENT_TREE ? persist_width(s->configured) : 1;
+}
+
+/* A batch of deletes takes others along, and has a queue of its own. */
+bool slots_exempt(const struct persist_slots *s, const struct scheduled_op *op)
+{
+	return op->urgent && !op_is_batchable(op) &&
+	       !(s->configured && op->extent == EXTENT_TREE);
+}
+
+bool slots_admit(struct persist_slots *s, const struct scheduled_op *op,
+		 unsigned live_workers)
+{
+	if (slots_exempt(s, op))
+		return true;
+	if (s->configured &&
+	    s->requests + slots_requests_of(s, op) > s->configured)
+		return false;
+	s->is_held = s->calls >= slots_window(s, live_workers);
+	return !s->is_held && (op->extent == EXTENT_SMALL ||
+			       s->long_calls < CALLS_PER_WORKER * live_workers);
+}
+
+void slots_adapt(struct persist_slots *s, uint64_t sent_ms, uint64_t now_ms,
+		 bool failed)
+{
+	const uint64_t us = MIN((now_ms - sent_ms) * 1000, UINT32_MAX);
+
+	if (failed)
+		limit_refused(&s->window, now_ms, sent_ms);
+	else
+		limit_answered(&s->window, now_ms, sent_ms, (uint32_t)us,
+			       s->is_held);
+}
+
+struct persist_slot slots_take(struct persist_slots *s,
+			       const struct scheduled_op *op, uint32_t worker)
+{
+	const struct persist_slot slot = {
+		.worker = worker,
+		.requests = slots_requests_of(s, op),
+		.is_long = op->extent != EXTENT_SMALL,
+	};
 	struct persist_lane *lane = map_get(&s->lanes, worker);
 
 	if (!lane) {
@@ -71,14 +145,19 @@ void slots_take(struct persist_slots *s, uint32_t worker)
 	}
 	lane->calls++;
 	s->calls++;
+	s->long_calls += slot.is_long;
+	s->requests += slot.requests;
+	return slot;
 }
 
-void slots_release(struct persist_slots *s, uint32_t worker)
+void slots_release(struct persist_slots *s, const struct persist_slot *slot)
 {
-	struct persist_lane *lane = map_get(&s->lanes, worker);
+	struct persist_lane *lane = map_get(&s->lanes, slot->worker);
 
 	lane->calls--;
 	s->calls--;
+	s->long_calls -= slot->is_long;
+	s->requests -= slot->requests;
 	if (!list_empty(&lane->parked) && list_empty(&lane->link))
 		list_push_back(&s->open_lanes, &lane->link);
 }
@@ -94,7 +173,7 @@ bool slots_park(struct persist_slots *s, uint32_t worker,
 	return true;
 }
 
-struct scheduled_op *slots_unpark(struct persist_slots *s)
+struct scheduled_op *slots_next_parked(struct persist_slots *s)
 {
 	struct persist_lane *lane;
 	struct list *link;
@@ -104,8 +183,7 @@ struct scheduled_op *slots_unpark(struct persist_slots *s)
 		if (lane->calls >= LANE_CALLS || list_empty(&lane->parked))
 			continue;
 		list_push_back(&s->open_lanes, link);
-		return list_entry(list_pop_front(&lane->parked),
-				  struct scheduled_op, link);
+		return list_entry(lane->parked.next, struct scheduled_op, link);
 	}
 	return NULL;
 }

@@ -35,6 +35,7 @@
 #include "master/persist/steps.h"
 #include "master/persist/trees.h"
 #include "runtime/report/metrics.h"
+#include "wire/persist_errors.h"
 
 enum {
 	TOKEN_TERM_SHIFT = 24, /* bits of the counter in a fencing token */
@@ -61,6 +62,9 @@ struct persist_call {
 	struct persister *p;
 	struct op_executor *executor;
 	struct persist_storage *storage;
+	struct persist_slot slot;
+	uint64_t sent_ms;
+	bool is_timed; /* It changes one small file in the storage. */
 	struct list link;
 	struct list ops;
 	struct rpc_pending pending;
@@ -337,7 +341,7 @@ static void call_end(struct persist_call *call)
 
 	list_remove(&call->link);
 	call->executor->n_calls--;
-	slots_release(&call->storage->slots, call->executor->id);
+	slots_release(&call->storage->slots, &call->slot);
 	p->calls--;
 	free(call);
 	persister_wake(p);
@@ -395,6 +399,10 @@ static void on_executed(struct rpc_pending *pending, int code,
 	if (!code && r->trouble)
 		err_set(&err, r->trouble < 4096 ? -(int)r->trouble : -EIO,
 			"%.*s", (int)r->why.len, r->why.len ? r->why.ptr : "");
+	if (call->is_timed &&
+	    (!err.code || persist_error_is_transient((uint32_t)-err.code)))
+		slots_adapt(&call->storage->slots, call->sent_ms,
+			    persister_now_ms(p), err.code != 0);
 	if (err.code)
 		calls_avoid(p, call->executor->id);
 	else if (!call->stages || r->receipt.len)
@@ -468,6 +476,8 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 {
 	struct persist_call *call = mem_alloc(sizeof(*call));
 	struct op_executor *c = executor_of(p, k->id);
+	const struct scheduled_op *first =
+		list_entry(ops->next, struct scheduled_op, link);
 	struct namespace_totals totals;
 
 	/* The worker may be restarting.  With a new token, a call that does not
@@ -478,8 +488,12 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	*call = (struct persist_call){
 		.p = p,
 		.executor = c,
-		.storage = list_entry(ops->next, struct scheduled_op, link)
-				   ->storage,
+		.storage = first->storage,
+		.slot = slots_take(&first->storage->slots, first, k->id),
+		.sent_ms = persister_now_ms(p),
+		.is_timed = first->extent == EXTENT_SMALL &&
+			    S_ISREG(req->mode) && !req->others.n &&
+			    !req->give_up && req->stage == STAGE_NONE,
 		.pending.fd = -1,
 		.token = c->token,
 		.clear_ms = c->clear_ms,
@@ -504,7 +518,6 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	}
 	list_push_back(&c->calls, &call->link);
 	c->n_calls++;
-	slots_take(&call->storage->slots, k->id);
 	p->calls++;
 
 	namespace_totals(persister_tree(p), &totals);

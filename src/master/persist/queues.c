@@ -108,7 +108,7 @@ static enum persist_queue queue_for(const struct scheduled_op *s)
 {
 	if (op_is_batchable(s))
 		return QUEUE_DELETES;
-	if (s->urgent)
+	if (slots_exempt(&s->storage->slots, s))
 		return QUEUE_URGENT;
 	if (s->failures)
 		return QUEUE_RETRIES;
@@ -227,6 +227,7 @@ void queues_add_new(struct persister *p, bool inherited)
 			.ino = v.ino,
 			.kind = v.kind,
 			.mode = v.mode,
+			.extent = slots_extent_of(&v),
 			.checks_version = v.kind == PERSIST_OP_DELETE &&
 					  S_ISREG(v.mode) && v.target.len,
 			.journal_only = v.journal_only,
@@ -536,35 +537,45 @@ void queues_close(struct persister *p)
 
 /* ---- starting operations ---- */
 
-/* Returns the storage's next operation to start now, or NULL. */
-static struct scheduled_op *queues_next(struct persister *p,
-					struct persist_storage *st)
+/* Returns the first operation of the queue if that is due, or else NULL. */
+static struct scheduled_op *queue_head(struct persister *p,
+				       struct persist_storage *st,
+				       enum persist_queue q)
 {
-	const bool full = st->slots.calls >=
-			  slots_limit(&st->slots, p->o.workers->n_live);
 	const bool awaited = !list_empty(&p->waits);
 	const uint64_t from_ms[QUEUES] = {
 		[QUEUE_RETRIES] = st->next_retry_ms,
 		[QUEUE_DELETES] = awaited ? 0 : st->next_deletes_ms,
 	};
 	struct scheduled_op *parked;
-	unsigned q;
 
+	if (q == QUEUE_FILES && (parked = slots_next_parked(&st->slots)))
+		return parked;
+	if (list_empty(&st->queues[q]))
+		return NULL;
+	if (persister_now_ms(p) < from_ms[q]) {
+		persister_wake_at(p, from_ms[q]);
+		return NULL;
+	}
+	return list_entry(st->queues[q].next, struct scheduled_op, link);
+}
+
+/* Returns the storage's next operation to start now, or NULL.  One that waits
+ * for a slot is not overtaken, since it may need several. */
+static struct scheduled_op *queues_next(struct persister *p,
+					struct persist_storage *st)
+{
+	struct scheduled_op *s = NULL;
+
+	st->slots.is_held = false;
 	if (persister_suspends(p, st->mount))
 		return NULL;
-	for (q = 0; q < QUEUES && (q == QUEUE_URGENT || !full); q++) {
-		if (q == QUEUE_FILES && (parked = slots_unpark(&st->slots)))
-			return parked;
-		if (list_empty(&st->queues[q]))
-			continue;
-		if (persister_now_ms(p) < from_ms[q]) {
-			persister_wake_at(p, from_ms[q]);
-			continue;
-		}
-		return list_entry(list_pop_front(&st->queues[q]),
-				  struct scheduled_op, link);
-	}
-	return NULL;
+	for (unsigned q = 0; q < QUEUES && !s; q++)
+		s = queue_head(p, st, q);
+	if (!s || !slots_admit(&st->slots, s, p->o.workers->n_live))
+		return NULL;
+	list_remove(&s->link);
+	return s;
 }
 
 void queues_run(struct persister *p)

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/limit.h"
 #include "master/persist/persister.h"
 
 #define PERSIST_PATH 8192
@@ -29,6 +30,13 @@ enum persist_state {
 	PERSIST_QUEUED,  /* in a queue or a lane of its storage */
 	PERSIST_RUNNING, /* in flight on a worker */
 	PERSIST_ENDED,   /* its result is waiting to be journalled */
+};
+
+/* How much work an operation is for the storage. */
+enum op_extent {
+	EXTENT_SMALL, /* a few short requests */
+	EXTENT_LARGE, /* It transfers a file of more than 1 MiB. */
+	EXTENT_TREE,  /* It moves or removes a directory with its contents. */
 };
 
 /* The queues of a storage, in the order in which they are served. */
@@ -64,8 +72,12 @@ struct claim_pass {
 /* The calls that a storage has in flight (call_limits.c). */
 struct persist_slots {
 	unsigned calls;
-	unsigned configured; /* the mount's limit, or 0 */
-	struct map lanes;    /* struct persist_lane, by worker */
+	unsigned long_calls; /* those that are not EXTENT_SMALL */
+	unsigned requests;   /* that the calls may have in flight */
+	unsigned configured; /* the mount's limit on those, or 0 */
+	struct limit window; /* for `calls`, if there are few workers */
+	bool is_held;     /* Operations wait because `calls` is at its limit. */
+	struct map lanes; /* struct persist_lane, by worker */
 	struct list open_lanes;
 };
 
@@ -148,6 +160,7 @@ struct scheduled_op {
 	uint64_t number, ino;
 	enum persist_op_kind kind;
 	uint32_t mode;
+	enum op_extent extent;
 	uint64_t since; /* namespace_totals.applied at its creation */
 	uint64_t
 		made_ms; /* the time of that; 0 if it is from an earlier term */
@@ -305,14 +318,33 @@ void slots_configure(struct persist_slots *s, const struct namespace *ns,
 void slots_close(struct persist_slots *s);
 /* Returns how many calls may be in flight, not counting urgent ones. */
 unsigned slots_limit(const struct persist_slots *s, unsigned live_workers);
+enum op_extent slots_extent_of(const struct persist_op_view *v);
+/* Whether the operation is urgent, and may exceed the limits. */
+bool slots_exempt(const struct persist_slots *s, const struct scheduled_op *op);
+/* Whether there is a slot for the operation now. */
+bool slots_admit(struct persist_slots *s, const struct scheduled_op *op,
+		 unsigned live_workers);
+
+/* The slot of one call. */
+struct persist_slot {
+	uint32_t worker;
+	unsigned requests;
+	bool is_long;
+};
+
 /* Bracket a call to the worker. */
-void slots_take(struct persist_slots *s, uint32_t worker);
-void slots_release(struct persist_slots *s, uint32_t worker);
+struct persist_slot slots_take(struct persist_slots *s,
+			       const struct scheduled_op *op, uint32_t worker);
+void slots_release(struct persist_slots *s, const struct persist_slot *slot);
+/* Call when a worker has changed a small file, or has failed to. */
+void slots_adapt(struct persist_slots *s, uint64_t sent_ms, uint64_t now_ms,
+		 bool failed);
 /* Parks the operation and returns true if the worker has no free slot. */
 bool slots_park(struct persist_slots *s, uint32_t worker,
 		struct scheduled_op *op);
-/* Returns a parked operation whose worker has a free slot now, or NULL. */
-struct scheduled_op *slots_unpark(struct persist_slots *s);
+/* Returns a parked operation whose worker has a free slot now, or NULL.  It
+ * stays in its list. */
+struct scheduled_op *slots_next_parked(struct persist_slots *s);
 
 /* calls.c */
 

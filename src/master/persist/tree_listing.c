@@ -18,16 +18,18 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "core/namespace/conditions/seen_trees.h"
+#include "core/namespace/persist/width.h"
 #include "master/persist/step_graph.h"
 #include "master/persist/trees.h"
 
 enum {
-	LISTS = 8, /* directories of one tree that are listed at a time */
+	LISTS = 32, /* directories of one tree that are listed at a time */
 	LATE_MS = 2000,
 	POLL_MS = 20,
 	POLLS = 256, /* waiting listings that one loop iteration examines */
@@ -41,7 +43,7 @@ struct tree_listing {
 	struct storage *storage;
 	size_t top_len;
 	struct list dirs; /* a stack of those that are still to be listed */
-	unsigned running;
+	unsigned running, width;
 	struct err err;
 	struct journal_req last;
 };
@@ -192,7 +194,7 @@ static void listing_advance(struct tree_listing *t)
 	struct listed_dir *d;
 	struct list *link;
 
-	while (t->running < LISTS && listing_is_wanted(t) &&
+	while (t->running < t->width && listing_is_wanted(t) &&
 	       (link = list_pop_front(&t->dirs))) {
 		d = list_entry(link, struct listed_dir, link);
 		t->running++;
@@ -272,6 +274,7 @@ void tree_listing_add(struct scheduled_op *s)
 	t = mem_alloc(sizeof(*t));
 	t->p = s->p;
 	t->op = s->number;
+	t->width = MIN(LISTS, persist_width(s->storage->slots.configured));
 	t->moves = s->kind == PERSIST_OP_MOVE;
 	list_init(&t->dirs);
 	list_push_front(&s->p->waiting_listings, &t->link);

@@ -3,13 +3,13 @@
  * runtime/watch and the loop's timers.
  *
  * One attempt each: who asks (http_call.h) decides what is worth another.
- * HTTP/1.1, connections are kept and reused, never more at once than limit.h
- * decides (the others wait in line), TLS is verified (http_trust.h),
- * http_proxy.h chooses the proxy, redirects are not followed.  A request fails
- * with -ETIMEDOUT if it cannot connect in time or if nothing comes for
- * `stall_s`. Looking up a name is neither: the resolver waits 5 s for a name
- * server that is dead before it asks the next one, for each domain that it
- * searches.
+ * HTTP/1.1, connections are kept and reused, never more at once than
+ * base/limit.h decides (the others wait in line), TLS is verified
+ * (http_trust.h), http_proxy.h chooses the proxy, redirects are not followed.
+ * A request fails with -ETIMEDOUT if it cannot connect in time or if nothing
+ * comes for `stall_s`. Looking up a name is neither: the resolver waits 5 s for
+ * a name server that is dead before it asks the next one, for each domain that
+ * it searches.
  *
  * All on the loop's thread; all callbacks too.  Times are in the unit of their
  * name.  Source of curl's traps: its documentation and measurement.
@@ -34,7 +34,7 @@ struct http_config {
 	struct http_proxies *proxies; /* the client takes a reference */
 	unsigned max_in_flight;
 	/* Between this and `max_in_flight` requests are sent at once, as many
-	 * as the storage takes (limit.h).  0: always `max_in_flight`. */
+	 * as the storage takes (base/limit.h).  0: always `max_in_flight`. */
 	unsigned min_in_flight;
 	const char *name; /* of the storage, for the log */
 	/* So many until the first answer, if the server has a name: curl

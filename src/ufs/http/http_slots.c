@@ -9,11 +9,13 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "base/limit.h"
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
 #include "runtime/system/clock.h"
+#include "runtime/system/rlimits.h"
 #include "runtime/threads/background.h"
-#include "ufs/http/limit.h"
+#include "ufs/http/http_sockets.h"
 #include "ufs/ufs.h"
 
 #define LOG_MODULE "ufs"
@@ -37,9 +39,10 @@ struct http_slots {
 	struct backlog backlog;
 	struct list queue; /* of requests that wait for a slot */
 	unsigned taken;
-	unsigned first; /* limit until the host name is resolved */
-	bool answered;  /* a response has arrived, so the name is resolved */
-	char *name;     /* of the storage */
+	uint64_t max_sockets; /* of the process, for the limit to grow */
+	unsigned first;       /* limit until the host name is resolved */
+	bool answered; /* a response has arrived, so the name is resolved */
+	char *name;    /* of the storage */
 	/* The latest time of any user.  The clock of a busy loop lags. */
 	uint64_t now_ms;
 	uint64_t logged_ms;
@@ -75,6 +78,7 @@ static struct http_slots *slots_new(const struct http_config *c)
 	pace_set_clock(&s->pace, loop_clock_us(c->loop) / 1000,
 		       c->wall_clock_ms);
 	s->throttling = c->throttling;
+	s->max_sockets = rlimits_descriptors() / 2;
 	limit_init(&s->limit, min,
 		   min > START_IN_FLIGHT ? min : START_IN_FLIGHT, max);
 	if (adapts(&s->limit))
@@ -310,6 +314,8 @@ static enum limit_change adapt_locked(struct http_slots *s,
 				      const struct http_outcome *o)
 {
 	const bool held = !list_empty(&s->queue);
+	const unsigned before = s->limit.now;
+	enum limit_change change;
 
 	if (!adapts(&s->limit) || o->what == HTTP_INCONCLUSIVE)
 		return LIMIT_SAME;
@@ -318,9 +324,14 @@ static enum limit_change adapt_locked(struct http_slots *s,
 	if (o->what == HTTP_REFUSED || o->what == HTTP_THROTTLED)
 		return limit_refused(&s->limit, s->now_ms, o->sent_ms);
 	if (o->what == HTTP_WRITTEN)
-		return limit_written(&s->limit, held);
-	return limit_answered(&s->limit, s->now_ms, o->sent_ms, o->wait_us,
-			      held);
+		change = limit_written(&s->limit, held);
+	else
+		change = limit_answered(&s->limit, s->now_ms, o->sent_ms,
+					o->wait_us, held);
+	if (change != LIMIT_MORE || http_sockets_count() < s->max_sockets)
+		return change;
+	s->limit.now = before;
+	return LIMIT_SAME;
 }
 
 /* Throttling lasts from one refusal to the next, if a request was served in

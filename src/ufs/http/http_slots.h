@@ -2,10 +2,11 @@
  * Limits the number of concurrent HTTP requests to a storage, and queues the
  * others in order of priority.
  *
- * Each request takes a slot.  limit.h adapts the number of slots; this module
- * exports it as a metric and logs reductions.  A lower limit applies until the
- * server's host name has been resolved, and while connections are scarce
- * (backlog.h).
+ * Each request takes a slot.  base/limit.h adapts the number of slots; this
+ * module exports it as a metric and logs reductions.  A lower limit applies
+ * until the server's host name has been resolved, and while connections are
+ * scarce (backlog.h).  No limit grows while the connections to all storages
+ * take half of the descriptors that the process may have.
  *
  * While the storage throttles, pace.h spaces the requests.  The oldest request
  * that a program waits for then goes first, as it does if connections are

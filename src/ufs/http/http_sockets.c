@@ -41,6 +41,13 @@ struct http_socket {
 	uint64_t idle_ms; /* since then */
 };
 
+static _Atomic unsigned n_made;
+
+unsigned http_sockets_count(void)
+{
+	return n_made;
+}
+
 void http_must(CURLMcode code)
 {
 	if (code != CURLM_OK)
@@ -86,13 +93,19 @@ static void socket_retire(struct http_socket *s)
 	s->kept = false;
 }
 
+static void socket_free(struct http_socket *s)
+{
+	socket_retire(s);
+	n_made -= s->made;
+	free(s);
+}
+
 static void drop_socket(struct http_sockets *all, curl_socket_t fd)
 {
 	struct http_socket *s = map_remove(&all->by_fd, (uint64_t)fd);
 
 	if (s)
-		socket_retire(s);
-	free(s);
+		socket_free(s);
 }
 
 static struct http_socket *add_socket(struct http_sockets *all,
@@ -135,6 +148,7 @@ curl_socket_t http_sockets_open(struct http_sockets *all, const char *url,
 		return CURL_SOCKET_BAD;
 	s = add_socket(all, fd);
 	s->made = true;
+	n_made++;
 	timeout_ms = http_addresses_choose(all->addresses, url, dial, &a->addr);
 	if (timeout_ms)
 		set_timeout(s, fd, timeout_ms);
@@ -270,10 +284,8 @@ void http_sockets_close(struct http_sockets *s)
 	size_t at = 0;
 
 	http_must(curl_multi_cleanup(s->multi));
-	while ((slot = map_next(&s->by_fd, &at))) {
-		stop_watch(slot->value); /* closed while connecting */
-		free(slot->value);
-	}
+	while ((slot = map_next(&s->by_fd, &at)))
+		socket_free(slot->value); /* closed while connecting */
 	http_addresses_free(s->addresses);
 	map_close(&s->by_fd);
 	loop_timer_stop(&s->timer);

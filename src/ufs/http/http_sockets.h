@@ -43,6 +43,8 @@ const curl_version_info_data *http_curl_version(void);
 curl_socket_t http_sockets_open(struct http_sockets *all, const char *url,
 				struct http_dial *dial,
 				struct curl_sockaddr *a);
+/* Returns how many of those sockets the whole process has.  Any thread. */
+unsigned http_sockets_count(void);
 /* Makes `easy` close its sockets through `s`. */
 void http_sockets_serve(struct http_sockets *s, CURL *easy);
 

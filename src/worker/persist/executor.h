@@ -45,7 +45,8 @@ struct executor {
 	 */
 	unsigned streams;
 	struct list waiting_streams;
-	bool refuses; /* New operations fail at once. */
+	unsigned trees; /* that are being moved file by file (tree.c) */
+	bool refuses;   /* New operations fail at once. */
 
 	/* The fencing lease: its number, and its expiry on loop_clock_us(). */
 	uint64_t permit, until_us;

@@ -14,9 +14,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/width.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
 
@@ -215,7 +217,10 @@ static void on_check_ended(struct task *task)
 
 static void check_look_up(struct target_check *c)
 {
-	for (; c->next < c->n && c->lookups < LOOKUPS && !c->failure.code;
+	const unsigned width = MIN(
+		LOOKUPS, persist_width(c->op.exec->mount->background_requests));
+
+	for (; c->next < c->n && c->lookups < width && !c->failure.code;
 	     c->next++)
 		if (c->sorted[c->next]->state == TARGET_UNCHECKED)
 			lookup_start(c, c->sorted[c->next]);

@@ -9,6 +9,9 @@
  * and the retry continues with the rest.  After a failed copy, the files that
  * were copied before it are still reported and deleted.
  *
+ * A server copies up to 256 files at a time, for as long as that makes each
+ * copy no slower (base/limit.h).  The moves on one worker share that number.
+ *
  * A marker must not appear at the target before its data.  The order of the
  * commits is no longer known, so files are copied in waves by size and name.
  *
@@ -29,19 +32,23 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/persist/tags.h"
+#include "core/namespace/persist/width.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/tree.h"
 
 enum {
-	LISTS = 8,   /* list requests in flight */
-	COPIES = 32, /* copy requests in flight */
-	STREAMS = 4, /* the same, if the data passes through this worker */
+	REQUESTS = 32, /* in flight, unless the window allows more copies */
+	FIRST_COPIES = 64,
+	STREAMS = 4, /* copies whose data passes through this worker */
+	/* A larger file may be copied in many parallel parts. */
+	WHOLE_BYTES = 32 << 20,
 	PAGE_BYTES = 256 << 10,
 	SMALL_BYTES = 1 << 20,
 	PASSES = 4, /* Then the operation fails, and is retried. */
@@ -52,6 +59,13 @@ enum {
 static const struct ufs_write_ops *write_ops(const struct tree_operation *t)
 {
 	return t->exec->ufs->ops->write;
+}
+
+/* Whether another request may start, if `width` would be the usual limit. */
+static bool tree_has_room(const struct tree_operation *t, unsigned width)
+{
+	return t->requests <
+	       MIN(width, persist_width(t->exec->mount->background_requests));
 }
 
 /* ---- entries and requests ---- */
@@ -94,6 +108,7 @@ struct tree_request *tree_request_new(struct tree_operation *t,
 	r->op.exec = t->exec;
 	r->tree = t;
 	r->entry = e;
+	r->sent_ms = loop_now_ms(t->exec->executor->loop);
 	t->requests++;
 	return r;
 }
@@ -305,7 +320,7 @@ static void list_some(struct tree_operation *t)
 	struct found_entry *dir;
 	struct tree_request *r;
 
-	while (t->requests < LISTS && wave_with(t, PAGE) == WAVES &&
+	while (tree_has_room(t, REQUESTS) && wave_with(t, PAGE) == WAVES &&
 	       (dir = entry_pop(&t->unlisted))) {
 		r = tree_request_new(t, dir);
 		if (t->exec->streams && !dir->token)
@@ -369,12 +384,42 @@ static void prepare_copy(struct tree_request *r)
 
 static void copy_file(struct tree_request *r);
 
+/* A rename may turn out to need a stream, so it gets no wider window. */
+static bool copy_uses_window(const struct tree_operation *t,
+			     const struct found_entry *e)
+{
+	return !write_ops(t)->rename && e->stat.size <= WHOLE_BYTES;
+}
+
+static unsigned copy_width(const struct tree_operation *t,
+			   const struct found_entry *e)
+{
+	const unsigned share = PERSIST_WIDTH_MAX / t->exec->executor->trees;
+
+	if (t->exec->streams)
+		return STREAMS;
+	return copy_uses_window(t, e) ? MAX(REQUESTS, MIN(t->window.now, share))
+				      : REQUESTS;
+}
+
+static void copy_adapt_window(const struct tree_request *r)
+{
+	struct tree_operation *t = r->tree;
+	const uint64_t now_ms = loop_now_ms(t->exec->executor->loop);
+	const uint64_t us = MIN((now_ms - r->sent_ms) * 1000, UINT32_MAX);
+
+	limit_answered(&t->window, now_ms, r->sent_ms, (uint32_t)us,
+		       t->requests >= t->window.now);
+}
+
 /* A file that has changed since it was listed is found by the next pass. */
 static void copy_end(struct storage_call *op, int code)
 {
 	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct found_entry *e = r->entry;
 
+	if (!code && copy_uses_window(r->tree, e))
+		copy_adapt_window(r);
 	e->copied = !code;
 	r->tree->has_missed |= code != 0;
 	if (!code && !r->op.exec->streams &&
@@ -470,8 +515,8 @@ static void copy_some(struct tree_operation *t)
 {
 	struct tree_request *r;
 
-	while (t->requests < (t->exec->streams ? STREAMS : COPIES) &&
-	       t->begun < t->n_page && !t->uncopied.code) {
+	while (t->begun < t->n_page && !t->uncopied.code &&
+	       tree_has_room(t, copy_width(t, t->page[t->begun]))) {
 		if (t->requests && t->begun &&
 		    t->page[t->begun]->wave != t->page[t->begun - 1]->wave)
 			return;
@@ -510,7 +555,7 @@ static void remove_range(struct tree_operation *t, uint32_t type, size_t first,
 
 static void remove_some(struct tree_operation *t)
 {
-	for (; t->requests < COPIES && t->begun < t->n_page; t->begun++)
+	for (; tree_has_room(t, REQUESTS) && t->begun < t->n_page; t->begun++)
 		remove_range(t, S_IFREG, t->begun, t->begun + 1);
 }
 
@@ -544,7 +589,7 @@ static void make_some(struct tree_operation *t)
 	struct found_entry *dir;
 	struct tree_request *r;
 
-	while (t->moves && t->requests < COPIES && t->begun < t->n_page) {
+	while (t->moves && tree_has_room(t, REQUESTS) && t->begun < t->n_page) {
 		dir = t->page[t->begun++];
 		if (dir->has_entries || t->exec->streams)
 			continue;
@@ -643,6 +688,7 @@ static void tree_end(struct tree_operation *t)
 	map_close(&t->spared);
 	for (unsigned i = 0; i < WAVES; i++)
 		entries_free(&t->files[i]);
+	t->exec->executor->trees -= t->moves;
 	execution_end(t->exec, t->err.code, &t->err);
 	free(t);
 }
@@ -677,6 +723,8 @@ void execute_tree(struct execution *exec)
 	t->exec = exec;
 	t->moves = exec->req->kind == PERSIST_OP_MOVE;
 	t->checks = exec->condition.lenient;
+	exec->executor->trees += t->moves;
+	limit_init(&t->window, REQUESTS, FIRST_COPIES, PERSIST_WIDTH_MAX);
 	list_init(&t->unlisted);
 	list_init(&t->dirs);
 	for (unsigned i = 0; i < WAVES; i++)

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "base/limit.h"
 #include "base/map.h"
 #include "core/namespace/persist/tags.h"
 #include "worker/persist/execution.h"
@@ -59,7 +60,8 @@ struct tree_operation {
 	struct target *sources;
 	struct persist_op_condition *copied;
 
-	unsigned requests; /* in flight */
+	unsigned requests;   /* in flight */
+	struct limit window; /* for the copies */
 	struct cluster_call report;
 	struct err err;       /* the first failure */
 	struct err unremoved; /* of a move that goes on with its copies */
@@ -76,6 +78,7 @@ struct tree_request {
 	struct storage_call op;
 	struct tree_operation *tree;
 	struct found_entry *entry;
+	uint64_t sent_ms;
 };
 
 static inline uint64_t path_hash(const char *path)

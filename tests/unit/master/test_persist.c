@@ -44,6 +44,12 @@ static void a_file_is_put_a_short_while_after_its_commit(
 	assert_int_equal(op_totals().settled, op_totals().made);
 }
 
+static uint64_t delay_bulk(void *owner ATTR_UNUSED, const char *path,
+			   uint64_t size ATTR_UNUSED)
+{
+	return strncmp(path, "bulk", 4) ? 0 : 1000;
+}
+
 /* The upload of e/g waits for the rename, which waits for the upload of d/f. */
 static void a_wait_expedites_ops_that_block_it_indirectly(
 	void **state ATTR_UNUSED)
@@ -56,6 +62,8 @@ static void a_wait_expedites_ops_that_block_it_indirectly(
 	create("t/d", S_IFDIR | 0755, false);
 	persist("t");
 	slow_bucket(8000);
+	fake_ufs_observe(f.bucket,
+			 (struct fake_ufs_observer){ .upload_ms = delay_bulk });
 	for (i = 0; i < BULK; i++) {
 		snprintf(path, sizeof(path), "bulk%u", i);
 		write_file(path, 1, 10, FIRST);
@@ -299,7 +307,7 @@ static void a_directory_of_keys_is_moved_in_pages(void **state ATTR_UNUSED)
 	assert_int_equal(count_below("e/"), 2500);
 	assert_int_equal(bucket()->copies, 2500);
 	assert_in_range(bucket()->removes, 3, 8);
-	assert_in_range(bucket()->most_writing, 16, 64);
+	assert_int_equal(bucket()->most_writing, 256);
 	run(SOON_MS);
 	assert_int_equal(stat_path("/m/e/0/0001", true), 0);
 	assert_int_equal(f.id, id);

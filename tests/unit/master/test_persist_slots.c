@@ -11,7 +11,7 @@
 #include "master/state/state.h"
 #include "master/state/term.h"
 
-enum { PER_WORKER = 64, LANE = 1024 };
+enum { PER_WORKER = 64, WINDOW = 256, LANE = 1024, TRIP_MS = 100 };
 
 static struct persister *persister(void)
 {
@@ -110,6 +110,113 @@ static void a_mount_can_limit_its_requests(void **state ATTR_UNUSED)
 	release_storage();
 }
 
+static void slow_storage(void)
+{
+	assert_int_equal(list("/m"), 0);
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = TRIP_MS,
+							  .max_ms = TRIP_MS });
+}
+
+static void small_uploads_get_a_wider_window(void **state ATTR_UNUSED)
+{
+	slow_storage();
+	create_many(0, 2000);
+	persist("");
+	assert_int_equal(bucket()->most_writing, WINDOW);
+}
+
+static void a_limit_outranks_the_window(void **state ATTR_UNUSED)
+{
+	limit_requests("150");
+	slow_storage();
+	create_many(0, 2000);
+	persist("");
+	assert_int_equal(bucket()->most_writing, 150);
+}
+
+/* The server works on one upload at a time. */
+static uint64_t queue_upload(void *free_ms, const char *path ATTR_UNUSED,
+			     uint64_t size ATTR_UNUSED)
+{
+	const uint64_t now_ms = loop_now_ms(worker_loop(0));
+	uint64_t *at_ms = free_ms;
+
+	*at_ms = (*at_ms > now_ms ? *at_ms : now_ms) + 10;
+	return *at_ms - now_ms;
+}
+
+static void the_window_does_not_grow_into_a_queue(void **state ATTR_UNUSED)
+{
+	uint64_t free_ms = 0;
+
+	assert_int_equal(list("/m"), 0);
+	fake_ufs_observe(f.bucket, (struct fake_ufs_observer){
+					   .owner = &free_ms,
+					   .upload_ms = queue_upload });
+	create_many(0, 2000);
+	persist("");
+	assert_int_equal(bucket()->most_writing, 2 * PER_WORKER);
+}
+
+/* The small files come first, and open the window. */
+static void large_files_keep_their_limit(void **state ATTR_UNUSED)
+{
+	char from[32], to[32];
+
+	for (unsigned i = 0; i < 1000; i++)
+		fake_ufs_put(f.bucket, name_of(i), i < 600 ? 1 : 2 << 20);
+	slow_storage();
+	for (unsigned i = 0; i < 1000; i++) {
+		snprintf(from, sizeof(from), "f%u", i);
+		snprintf(to, sizeof(to), "g%u", i);
+		move(from, to);
+	}
+	while (bucket()->copies < 1000) {
+		run(10);
+		if (bucket()->copies > 600 + WINDOW)
+			assert_in_range(persister()->calls, 0, 2 * PER_WORKER);
+	}
+	persist("");
+	assert_int_equal(bucket()->most_writing, WINDOW);
+}
+
+/* Renames `trees` directories at once, and returns the most writes in flight.
+ */
+static unsigned move_trees(unsigned trees, unsigned files, uint64_t size)
+{
+	char from[32], to[32];
+
+	for (unsigned i = 0; i < trees * files; i++) {
+		snprintf(from, sizeof(from), "p%u/d/%u", i % trees, i);
+		fake_ufs_put(f.bucket, from, size);
+	}
+	slow_storage();
+	for (unsigned i = 0; i < trees; i++) {
+		snprintf(from, sizeof(from), "p%u/d", i);
+		snprintf(to, sizeof(to), "p%u/e", i);
+		move(from, to);
+	}
+	persist("");
+	assert_int_equal(bucket()->copies, trees * files);
+	return bucket()->most_writing;
+}
+
+static void the_trees_of_a_worker_share_its_copies(void **state ATTR_UNUSED)
+{
+	assert_in_range(move_trees(8, 600, 1), WINDOW + 1, N_WORKERS * WINDOW);
+}
+
+static void large_files_of_a_tree_keep_their_limit(void **state ATTR_UNUSED)
+{
+	assert_int_equal(move_trees(1, 300, 64 << 20), 32);
+}
+
+static void trees_keep_to_a_mounts_limit(void **state ATTR_UNUSED)
+{
+	limit_requests("10");
+	assert_in_range(move_trees(5, 50, 1), 5, 10);
+}
+
 /* Writes more files on the first worker than it may upload at a time, and then
  * ten on the second. */
 static void write_beyond_one_lane(void)
@@ -153,5 +260,12 @@ static void waiting_writers_are_not_polled(void **state ATTR_UNUSED)
 
 TEST_MAIN(FLAT(ten_times_the_workers_persist_ten_times_as_much),
 	  FLAT(a_mount_can_limit_its_requests),
+	  FLAT(small_uploads_get_a_wider_window),
+	  FLAT(a_limit_outranks_the_window),
+	  FLAT(the_window_does_not_grow_into_a_queue),
+	  FLAT(large_files_keep_their_limit),
+	  FLAT(the_trees_of_a_worker_share_its_copies),
+	  FLAT(large_files_of_a_tree_keep_their_limit),
+	  FLAT(trees_keep_to_a_mounts_limit),
 	  FLAT(a_busy_worker_does_not_block_the_others),
 	  FLAT(waiting_writers_are_not_polled))

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limit.h"
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "ufs/http/limit.h"
 
 /* A distribution of the time that a storage works on a request. */
 struct latency {

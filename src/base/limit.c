@@ -1,4 +1,4 @@
-#include "ufs/http/limit.h"
+#include "base/limit.h"
 
 #include <sys/param.h>
 
