@@ -251,6 +251,11 @@ def test_writing_is_measured_beside_native(program, tmp_path):
     assert len(result["targets"]) == 2  # The third needs geesefs.
 
 
+def test_small_files_are_timed_until_they_are_stored(program, tmp_path):
+    rows = rows_of(run_tiny("bulk", tmp_path), system="acached")
+    assert len(rows) == 4 and all(r["whole s"] > r["seconds"] for r in rows)
+
+
 def test_two_replicas_are_compared_with_one(program, tmp_path):
     result = run_tiny("persisting", tmp_path)
     assert len(rows_of(result, system="acached")) == 10
