@@ -18,7 +18,7 @@ from measure import in_turns, medians, rate, target
 from network_cases import PROGRAMS
 from readtree import files_of
 from report import LEAST_S, Figures
-from settle import touch_memory, wait_until_idle
+from settle import touch_memory, wait_for_deleted_inodes, wait_until_idle
 from world import MIB, DataSet, drop_pages_below
 
 TITLE = "The tasks of the README"
@@ -207,6 +207,10 @@ class Checkpoint(Writing):
 
 class SmallWrites(Writing):
     writers = WRITERS
+
+    def start(self, system):
+        super().start(system)
+        wait_for_deleted_inodes(self.world)
 
     def files(self) -> int:
         return self.world.sizes.latency_files

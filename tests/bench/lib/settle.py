@@ -7,6 +7,7 @@ import time
 
 INTERVAL_S = 0.04
 PATIENCE_S = 3
+DELETED_S = 6  # after which ext4 reuses the inode of a deleted file
 IDLE = 0.1  # the share of a core, or of the disk's time, that counts as idle
 BUFFER_BYTES = 512 << 20  # what a system and its reader may allocate
 USUAL_DATA_BYTES = 512 << 20
@@ -47,6 +48,15 @@ def wait_until_idle(world, system):
     deadline = time.monotonic() + PATIENCE_S
     while not is_idle(world, system) and time.monotonic() < deadline:
         pass
+
+
+def wait_for_deleted_inodes(world):
+    """ext4 without a journal examines and skips each recently deleted inode
+    whenever it creates a file.  A system would otherwise pay for the removal of
+    its previous cache."""
+    if world.size != "tiny":
+        os.sync()
+        time.sleep(DELETED_S)
 
 
 def touch_memory(world, data_bytes):
