@@ -26,6 +26,7 @@ libfuse_a_SOURCES += %D%/entries/entries.c %D%/entries/entries.h
 libfuse_a_SOURCES += %D%/entries/link.c
 libfuse_a_SOURCES += %D%/metadata/dir.c
 libfuse_a_SOURCES += %D%/metadata/kubelet.c %D%/metadata/kubelet.h
+libfuse_a_SOURCES += %D%/metadata/listing_attrs.c %D%/metadata/listing_attrs.h
 libfuse_a_SOURCES += %D%/metadata/meta.c
 libfuse_a_SOURCES += %D%/metadata/metadata.h
 libfuse_a_SOURCES += %D%/metadata/outside_links.c %D%/metadata/outside_links.h

@@ -84,6 +84,7 @@ struct dir {
 		*listed;  /* NULL: the kernel keeps nothing that it reads */
 	struct entry *at; /* names follow in the same memory */
 	size_t n, next;   /* where the last request stopped */
+	enum listing_reader reader;
 	bool more, loaded;
 	bool unread; /* the page came with the open, and was not used yet */
 };
@@ -96,6 +97,7 @@ void fs_metadata_init(struct fs_metadata *meta)
 	/* Handles of another process of this mountpoint are none of ours. */
 	secret_random(&meta->last_handle, sizeof(meta->last_handle));
 	list_init(&meta->kept_pages);
+	meta->listing_attrs.ttl_ms = meta->env->o.ttl_ms;
 	meta->listed = mem_array(LISTED, sizeof(*meta->listed));
 	meta->walkers = mem_array(WALKERS, sizeof(*meta->walkers));
 }
@@ -258,6 +260,19 @@ static void note_page(struct fs_metadata *meta, const struct dir *d)
 		l->stamp.lasting = false;
 }
 
+/* How many entries of the answer may get attributes. */
+static size_t attrs_allowed(const struct request *r, struct dir *d)
+{
+	if (!r->plus)
+		return 0;
+	if (r->offset == 0)
+		return SIZE_MAX;
+	if (d->reader == READER_UNKNOWN)
+		d->reader = listing_reader_of(fuse_req_ctx(r->req)->pid);
+	return listing_attrs_allowed(&r->modules->meta->listing_attrs,
+				     d->reader, loop_now_ms(r->env->loop));
+}
+
 /* Fills the answer from the page, from entry `at` on, and sends it. */
 static void answer_from(struct request *r, struct dir *d, size_t at)
 {
@@ -265,17 +280,22 @@ static void answer_from(struct request *r, struct dir *d, size_t at)
 		.r = r, .dir = d->open.id, .stamp = d->stamp, .room = r->size
 	};
 	bool dots = r->offset == 0 || r->offset == AFTER_DOT;
+	const size_t allowed = at < d->n ? attrs_allowed(r, d) : 0;
+	size_t n = 0;
 
 	note_page(r->modules->meta, d);
 	d->unread = false;
 	o.buf = buffer_get(r->size);
 	if (!dots || put_dots(&o, d)) {
-		for (; at < d->n; at++)
+		for (; at < d->n; at++, n++)
 			if (!put(&o, d->at[at].name, &d->at[at].attr,
-				 !d->at[at].transient, d->at[at].id))
+				 n < allowed && !d->at[at].transient,
+				 d->at[at].id))
 				break;
 		d->next = at;
 	}
+	listing_attrs_note_answer(&r->modules->meta->listing_attrs, d->open.id,
+				  n, allowed, loop_now_ms(r->env->loop));
 	fuse_reply_buf(r->req, o.buf, o.len);
 	buffer_put(o.buf, r->size);
 }

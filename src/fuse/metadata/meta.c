@@ -69,6 +69,9 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 	if (k->attr.id) {
 		if (!S_ISDIR(k->attr.mode))
 			fs_dirs_note_lookup(req);
+		listing_attrs_note_lookup(&meta->listing_attrs,
+					  view_id(meta->view, parent),
+					  loop_now_ms(meta->env->loop));
 		coherence_entry(req, view_id(meta->view, parent), name,
 				&k->attr,
 				moved_dirs_is_stand_in(meta->view, parent)

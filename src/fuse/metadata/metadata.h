@@ -7,6 +7,7 @@
 #include <sys/statvfs.h>
 
 #include "fuse/coherence/coherence.h"
+#include "fuse/metadata/listing_attrs.h"
 #include "fuse/prefetch/control_file.h"
 
 struct fs_metadata {
@@ -14,6 +15,8 @@ struct fs_metadata {
 	struct fs_view *view;
 	struct coherence *coherence;
 	struct control *control;
+
+	struct listing_attrs listing_attrs;
 
 	/* private to dir.c */
 	uint64_t last_handle;

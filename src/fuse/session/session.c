@@ -361,6 +361,11 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	 * not recorded, because release 0.3.0 compares every byte. */
 	if (iov[n - 1].iov_len == sizeof(*out))
 		out->flags |= FUSE_PARALLEL_DIROPS;
+	/* The handlers choose which entries of a listing get attributes
+	 * (listing_attrs.h), and work either way.  The record keeps the flag,
+	 * because it tells a dataset mountpoint from the others. */
+	if (iov[n - 1].iov_len == sizeof(*out))
+		out->flags &= ~(uint32_t)FUSE_READDIRPLUS_AUTO;
 	memcpy(&s->wanted, answer + head, sizeof(s->wanted));
 	if (m->answer_len)
 		return (ssize_t)len;
