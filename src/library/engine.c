@@ -83,6 +83,7 @@ static void before_fork(void)
 	}
 	for (at = engines.next; at != &engines; at = at->next)
 		engine_must_wait(&list_entry(at, struct engine, link)->paused);
+	files_lock();
 	memory_lock();
 }
 
@@ -91,6 +92,7 @@ static void after_fork_in_parent(void)
 	struct list *at = engines.next;
 
 	memory_unlock();
+	files_unlock();
 	for (; at != &engines; at = at->next)
 		sem_post(&list_entry(at, struct engine, link)->resume);
 	mutex_unlock(&lock);
@@ -104,6 +106,7 @@ static void after_fork_in_child(void)
 	struct engine *e;
 
 	memory_unlock();
+	files_unlock();
 	while ((link = list_pop_front(&engines))) {
 		e = list_entry(link, struct engine, link);
 		files_abandon(e); /* closing some twice is harmless here */

@@ -24,8 +24,8 @@ struct engine {
 	 * the namespace that it shows. */
 	dev_t device;
 	char *shown;
+	struct list open; /* struct acached_file; protected by files_lock() */
 	/* Engine thread only: */
-	struct list open; /* struct acached_file */
 	struct list idle; /* struct fetch_op of fetch.c, kept for reuse */
 
 	struct list owner_link; /* in the list of the owning struct acached */
@@ -83,7 +83,7 @@ void engine_unlock(void);
 struct engine_job {
 	void (*begin)(struct engine_job *job);
 	/* A signal interrupted the wait: call engine_job_done() soon, exactly
-	 * once. */
+	 * once.  It may be NULL if `begin` completes the job. */
 	void (*cancel)(struct engine_job *job);
 
 	/* private */

@@ -123,6 +123,19 @@ static void op_free(struct fetch_op *op)
 	list_push_back(op->batch->engine->idle.next, &op->link);
 }
 
+/* Call before the caller gets a file that it keeps open. */
+static void op_keep_open(struct fetch_op *op)
+{
+	struct engine *e = op->batch->engine;
+	struct attr *a = &op->item->attr;
+
+	if (op->batch->what != FETCH_OPEN)
+		return;
+	if (a->ticket)
+		a->ticket = client_keep_ticket(e->client, a->id, a->ticket);
+	engine_update_report_timer(e);
+}
+
 /* Completes the item with `code`.  `err` may point into `op`, or be NULL. */
 static void op_end(struct fetch_op *op, int code, const struct err *err)
 {
@@ -131,6 +144,8 @@ static void op_end(struct fetch_op *op, int code, const struct err *err)
 	size_t at = (size_t)(item - b->items);
 
 	item->code = code;
+	if (!code)
+		op_keep_open(op);
 	if (code && op->owns_buf) {
 		memory_put(item->buf);
 		item->buf = NULL;
@@ -155,6 +170,7 @@ static void op_hand_to_caller(struct fetch_op *op)
 {
 	struct fetch_batch *b = op->batch;
 
+	op_keep_open(op);
 	mutex_lock(&b->mutex);
 	list_push_back(&b->granted, &op->item->link);
 	b->wake_caller = true;

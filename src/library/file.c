@@ -27,6 +27,7 @@
 #include "library/fetch.h"
 #include "library/library.h"
 #include "library/memory.h"
+#include "runtime/threads/lock.h"
 
 #define WINDOW_MAX (4u << 20)
 
@@ -40,11 +41,11 @@ struct acached_file {
 	 * describe the parent until file_adopt() resets them. */
 	atomic_uint process;
 	struct engine *engine;
-	struct task open, close;
-	struct list link; /* in engine->open; engine thread only */
+	struct list link; /* in engine->open */
 
-	/* Only the engine's thread sets and clears `grant`.  It clears it only
-	 * when no thread is reading, and sets `readers` to -1 meanwhile. */
+	/* Until the close, only the engine's thread sets and clears `grant`. It
+	 * clears it only when no thread is reading, and sets `readers` to -1
+	 * meanwhile. */
 	_Atomic(struct client_grant *) grant;
 	atomic_int readers;
 	atomic_bool used; /* read since the last files_report_open() */
@@ -56,7 +57,28 @@ struct acached_file {
 	size_t window_len, window_size;
 };
 
-/* ---- on the engine's thread ---- */
+/* ---- the open files of an engine ---- */
+
+/* Protects each engine's list, so that opening and closing need not wake the
+ * engine for it. */
+static struct mutex open_lock = { PTHREAD_MUTEX_INITIALIZER };
+
+void files_lock(void)
+{
+	mutex_lock(&open_lock);
+}
+
+void files_unlock(void)
+{
+	mutex_unlock(&open_lock);
+}
+
+static void file_register(struct acached_file *f)
+{
+	files_lock();
+	list_push_back(&f->engine->open, &f->link);
+	files_unlock();
+}
 
 /* A forked child starts without tickets, and takes this one from the file. */
 static void keep_ticket(struct acached_file *f)
@@ -64,15 +86,6 @@ static void keep_ticket(struct acached_file *f)
 	if (f->attr.ticket)
 		f->attr.ticket = client_keep_ticket(f->engine->client,
 						    f->attr.id, f->attr.ticket);
-}
-
-static void on_open(struct task *t)
-{
-	struct acached_file *f = container_of(t, struct acached_file, open);
-
-	list_push_back(&f->engine->open, &f->link);
-	keep_ticket(f);
-	engine_update_report_timer(f->engine);
 }
 
 static void drop_grant(struct acached_file *f)
@@ -100,15 +113,6 @@ static void file_free(struct acached_file *f)
 	free(f);
 }
 
-static void on_close(struct task *t)
-{
-	struct acached_file *f = container_of(t, struct acached_file, close);
-
-	list_remove(&f->link);
-	drop_grant(f);
-	file_free(f);
-}
-
 static void release_idle_grant(struct acached_file *f)
 {
 	int no_readers = 0;
@@ -127,18 +131,19 @@ void files_report_open(struct engine *e)
 	struct list *at;
 	size_t n = 0;
 
+	files_lock();
 	for (at = e->open.next; at != &e->open; at = at->next)
 		n++;
-	if (n == 0)
-		return;
-	files = mem_array(n, sizeof(*files));
+	files = mem_array(n + 1, sizeof(*files));
 	for (at = e->open.next, n = 0; at != &e->open; at = at->next) {
 		f = list_entry(at, struct acached_file, link);
 		files[n++] = (struct client_file){ f->attr.id, f->attr.length };
 		keep_ticket(f);
 		release_idle_grant(f);
 	}
-	client_in_use(e->client, files, n);
+	files_unlock();
+	if (n)
+		client_in_use(e->client, files, n);
 	free(files);
 }
 
@@ -189,7 +194,7 @@ int acached_open(struct acached *c, const char *path, struct acached_file **out)
 	f->local = item.local;
 	f->window = item.buf;
 	f->window_len = f->window_size = item.got;
-	loop_post(e->loop, &f->open, on_open);
+	file_register(f);
 	*out = f;
 	return 0;
 }
@@ -202,10 +207,13 @@ void acached_close(struct acached_file *f)
 		return;
 	mountpoint_file_close(f->local);
 	if (f->process == engine_process()) {
-		loop_post(f->engine->loop, &f->close, on_close);
-		return;
+		files_lock();
+		list_remove(&f->link);
+		drop_grant(f);
+		files_unlock();
+	} else {
+		inherit_window(f);
 	}
-	inherit_window(f);
 	file_free(f);
 }
 
@@ -216,9 +224,25 @@ int acached_fstat(const struct acached_file *f, struct acached_stat *out,
 	return 0;
 }
 
+struct adopt_job {
+	struct engine_job job;
+	struct acached_file *file;
+};
+
+static void begin_adopting(struct engine_job *job)
+{
+	struct acached_file *f = container_of(job, struct adopt_job, job)->file;
+
+	keep_ticket(f);
+	engine_update_report_timer(f->engine);
+	file_register(f);
+	engine_job_done(job);
+}
+
 /* After a fork: attaches an inherited file to an engine of this process. */
 static int file_adopt(struct acached_file *f)
 {
+	struct adopt_job adopt = { .job.begin = begin_adopting, .file = f };
 	struct engine *e;
 	int rv;
 
@@ -233,7 +257,7 @@ static int file_adopt(struct acached_file *f)
 		f->grant = NULL;
 		f->readers = 0;
 		inherit_window(f);
-		loop_post(e->loop, &f->open, on_open);
+		engine_job_run(e, &adopt.job);
 		atomic_store(&f->process, engine_process());
 	}
 	engine_unlock();

@@ -10,3 +10,7 @@ void files_report_open(struct engine *e);
 
 /* In the child after fork(): closes the descriptors of the parent's files. */
 void files_abandon(struct engine *e);
+
+/* The lock of the engines' lists of open files.  It is held during fork(). */
+void files_lock(void);
+void files_unlock(void);

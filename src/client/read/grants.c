@@ -12,6 +12,7 @@
 #define TELLS       3    /* reports of opens per client_in_use_ms() */
 #define LATE_MS     20   /* between two tries for a late grant */
 #define RELEASE_MAX 1024 /* ids of one call */
+#define EVICT_MAX   64   /* grants that make room at a time */
 
 #define TELL_OPEN_MS 100 /* for who is told of an open, and grants nothing */
 
@@ -85,19 +86,30 @@ static void drop_and_release(struct client *c, struct client_grant *g)
 	release(c, worker, &id, 1);
 }
 
-/* Makes room for one more, if anything is idle. */
+/* Makes room, if anything is idle.  Several grants of one worker go together,
+ * so that a reader of many files does not pay a call for each. */
 static void evict(struct client *c)
 {
+	uint64_t ids[EVICT_MAX];
+	struct list *at, *next;
 	struct client_grant *g;
-	struct list *at;
+	uint32_t worker = 0;
+	size_t n = 0;
 
-	for (at = c->lru.next; at != &c->lru; at = at->next) {
+	for (at = c->lru.next;
+	     at != &c->lru && n < EVICT_MAX && n <= c->max_grants / 16;
+	     at = next) {
+		next = at->next;
 		g = list_entry(at, struct client_grant, link);
-		if (is_idle(g)) {
-			drop_and_release(c, g);
-			return;
-		}
+		if (!is_idle(g))
+			continue;
+		if (n && g->worker != worker)
+			break;
+		worker = g->worker;
+		ids[n++] = g->id;
+		drop(c, g);
 	}
+	release(c, worker, ids, n);
 }
 
 /* Takes the descriptor that the reply to an `open` has brought, if any. */

@@ -119,6 +119,26 @@ def test_a_warm_read_is_one_call_to_the_worker(cluster, nodes, as_user, bucket):
     assert lookups(master) - asked <= 3 * 10
 
 
+def test_descriptors_of_cached_files_are_returned_in_batches(cluster, bucket):
+    cluster.master_node()
+    worker = cluster.worker_node("w")
+    cluster.wait_workers(1)
+    paths = ["/s3/%d" % i for i in range(300)]
+    for path in paths:
+        bucket.put(path[4:], path.encode())
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    cluster.fs("load", "/s3")
+    with script(cluster, f"""
+        import resource
+        resource.setrlimit(resource.RLIMIT_NOFILE, (512, 512))  # 128 grants
+        for path in {paths}:
+            with c.open(path) as f:
+                assert f.read() == path.encode()
+        """) as p:
+        assert p.wait() == 0
+    assert 0 < calls(worker, "worker")["release"] < 60
+
+
 def test_each_change_is_seen_when_it_returns(cluster, nodes, as_user):
     def expect(result):
         paths = [FILE, "/link/file"]

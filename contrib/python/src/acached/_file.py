@@ -47,6 +47,10 @@ class RawFile(io.RawIOBase):
     def seekable(self) -> bool:
         return True
 
+    def tell(self) -> int:
+        alive(self._handle, "file")
+        return self._position
+
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
         alive(self._handle, "file")
         origins = {os.SEEK_SET: 0, os.SEEK_CUR: self._position,
