@@ -271,9 +271,8 @@ int list_walk_self(struct list_walk *w, const char *path)
 	return cli_call(w->cli, client_stat(path, w->refresh), on_stat, &self);
 }
 
-static int walk_one(void *arg)
+static int walk_one(struct list_walk *w)
 {
-	struct list_walk *w = arg;
 	const char *path = w->tree.at->path;
 	int rv, sorted;
 
@@ -295,7 +294,7 @@ static int walk_one(void *arg)
 	return rv ? rv : sorted;
 }
 
-static int list_leave_out(struct cli *cli, const char *dir, int code)
+int list_leave_out(struct cli *cli, const char *dir, int code)
 {
 	switch (code) {
 	case -EACCES:
@@ -306,24 +305,10 @@ static int list_leave_out(struct cli *cli, const char *dir, int code)
 	case -ENOTDIR:
 	case -EPERM:
 		cli_failed_at(cli, dir);
-		return 0;
+		return CLI_PARTLY;
 	default: /* the next would fail as well, each after its time-out */
 		return code;
 	}
-}
-
-int list_tree(struct cli *cli, struct walk *tree, int (*step)(void *arg),
-	      void *arg, bool *left_out)
-{
-	int rv = step(arg);
-
-	while (!rv && walk_next(tree)) {
-		rv = step(arg);
-		*left_out |= rv != 0;
-		rv = list_leave_out(cli, tree->at->path, rv);
-	}
-	walk_close(tree);
-	return rv;
 }
 
 static int walk_all(struct list_walk *w, const char *path)
@@ -333,7 +318,16 @@ static int walk_all(struct list_walk *w, const char *path)
 
 	w->tree.in_order = true;
 	walk_open(&w->tree, path, NULL);
-	rv = list_tree(w->cli, &w->tree, walk_one, w, &left_out);
+	rv = walk_one(w);
+	while (!rv && walk_next(&w->tree)) {
+		const int code = walk_one(w);
+
+		left_out |= code != 0;
+		if (code >= 0 ||
+		    list_leave_out(w->cli, w->tree.at->path, code) < 0)
+			rv = code;
+	}
+	walk_close(&w->tree);
 	free(w->items);
 	w->items = NULL;
 	w->room = 0;

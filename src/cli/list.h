@@ -70,10 +70,10 @@ int list_walk(struct list_walk *w, const char *path);
 /* Visits only that file or directory itself. */
 int list_walk_self(struct list_walk *w, const char *path);
 
-/* Calls `step` at each directory of the open walk, and closes it.  An error
- * that concerns only one subdirectory is reported, and sets *left_out. */
-int list_tree(struct cli *cli, struct walk *tree, int (*step)(void *arg),
-	      void *arg, bool *left_out);
+/* The subdirectory `dir` has failed with `code`.  If that concerns only it,
+ * this reports the failure and returns CLI_PARTLY.  Otherwise it returns
+ * `code`. */
+int list_leave_out(struct cli *cli, const char *dir, int code);
 
 /* By the bytes of the names. */
 int list_compare_names(const struct dirent *a, const struct dirent *b);

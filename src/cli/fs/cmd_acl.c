@@ -19,9 +19,9 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
-#include "cli/list.h"
 #include "cli/process.h"
 #include "cli/text.h"
+#include "cli/tree_visit.h"
 #include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
 #include "show/acl_spec.h"
@@ -34,16 +34,21 @@ struct acl_command {
 	enum acl_edit edit;
 	struct text spec; /* in the syntax of show/acl_spec.h */
 	bool checked;     /* the mountpoints have been checked */
-
-	/* The current entry. */
-	struct acl_list was[SCOPES], now[SCOPES];
 };
 
-static int acl_on_xattrs(void *arg, const void *reply)
+struct acl_entry {
+	struct tree_entry tree;
+	bool is_argument;
+	struct acl_list was[SCOPES], now[SCOPES];
+	enum acl_scope stored; /* the scopes before it have been dealt with */
+};
+
+/* `lists` has one for each scope. */
+static int acl_on_xattrs(void *lists, const void *reply)
 {
 	const schema_xattr_array *all =
 		&((const struct xattrs_reply *)reply)->xattrs;
-	struct acl_command *c = arg;
+	struct acl_list *was = lists;
 
 	for (const struct xattr *x = all->at; x < all->at + all->n; x++)
 		for (enum acl_scope s = 0; s < SCOPES; s++) {
@@ -52,18 +57,10 @@ static int acl_on_xattrs(void *arg, const void *reply)
 			    x->value.len > ACL_BYTES_MAX ||
 			    !acl_is_valid(x->value.ptr, x->value.len))
 				continue;
-			memcpy(c->was[s].bytes, x->value.ptr, x->value.len);
-			c->was[s].len = x->value.len;
+			memcpy(was[s].bytes, x->value.ptr, x->value.len);
+			was[s].len = x->value.len;
 		}
 	return 0;
-}
-
-/* Loads the ACLs of an entry into c->was. */
-static int acl_read(struct acl_command *c, const struct attr *a)
-{
-	acl_spec_of_mode(&c->was[SCOPE_ACCESS], a->mode);
-	c->was[SCOPE_DEFAULT].len = 0;
-	return cli_call(c->cli, client_xattrs(a->id), acl_on_xattrs, c);
 }
 
 static int acl_on_stat(void *attr, const struct dirent *e)
@@ -115,20 +112,23 @@ static void acl_format(const struct acl_list *list, const char *prefix,
 static int acl_print(void *arg, const char *path)
 {
 	struct acl_command *c = arg;
+	struct acl_list was[SCOPES] = { 0 };
 	const char *user, *group;
 	struct attr a;
 	json_t *lines;
 	int rv = list_self(c->cli, path, false, acl_on_stat, &a);
 
-	if (!rv)
-		rv = acl_read(c, &a);
+	if (rv)
+		return rv;
+	acl_spec_of_mode(&was[SCOPE_ACCESS], a.mode);
+	rv = cli_call(c->cli, client_xattrs(a.id), acl_on_xattrs, was);
 	if (rv)
 		return rv;
 	user = text_user(a.uid);
 	group = text_group(a.gid);
 	lines = json_array();
-	acl_format(&c->was[SCOPE_ACCESS], "", lines);
-	acl_format(&c->was[SCOPE_DEFAULT], "default:", lines);
+	acl_format(&was[SCOPE_ACCESS], "", lines);
+	acl_format(&was[SCOPE_DEFAULT], "default:", lines);
 	if (c->cli->json) {
 		cli_print_item(c->cli,
 			       json_pack("{s:o, s:o, s:o, s:o}", "path",
@@ -261,80 +261,128 @@ static bool acl_id_of(void *arg ATTR_UNUSED, bool group, const char *name,
 	return user;
 }
 
-static bool acl_is_changed(const struct acl_command *c, enum acl_scope s)
+static bool acl_is_changed(const struct acl_entry *a, enum acl_scope s)
 {
-	return c->now[s].len != c->was[s].len ||
-	       memcmp(c->now[s].bytes, c->was[s].bytes, c->now[s].len) != 0;
+	return a->now[s].len != a->was[s].len ||
+	       memcmp(a->now[s].bytes, a->was[s].bytes, a->now[s].len) != 0;
 }
 
-/* Edits the ACLs of one entry. */
-static int acl_change(struct acl_command *c, const struct attr *a,
-		      struct client_at at)
+static struct acl_entry *acl_entry_of(struct tree_entry *e)
 {
+	return container_of(e, struct acl_entry, tree);
+}
+
+/* Below an argument, skips entries that were removed meanwhile.  A directory
+ * with a stale id may still be listed by its path. */
+static int acl_end(struct tree_entry *e, int rv)
+{
+	if (rv && acl_entry_of(e)->is_argument)
+		return rv;
+	if (rv && rv != -ENOENT && rv != -ESTALE)
+		return list_leave_out(
+			e->visit->cli, e->path,
+			err_wrap(&e->visit->cli->err, rv, "%s", e->path));
+	return S_ISDIR(e->mode) ? TREE_DESCEND : 0;
+}
+
+/* Stores the next ACL that has changed. */
+static int acl_store(struct tree_entry *e)
+{
+	struct acl_entry *a = acl_entry_of(e);
+	const struct client_at by_id = { e->id, "" };
+
+	while (a->stored < SCOPES && !acl_is_changed(a, a->stored))
+		a->stored++;
+	if (e->item.code || a->stored == SCOPES)
+		return acl_end(e, e->item.code);
+
+	const enum acl_scope s = a->stored++;
+	const struct xattr x = { text_bytes(xattr_names[s]),
+				 { a->now[s].bytes, a->now[s].len } };
+
+	return tree_call(
+		e,
+		client_set_xattr(a->is_argument ? cli_at(e->path) : by_id, x,
+				 x.value.len ? XATTR_ALWAYS : XATTR_REMOVE),
+		NULL, acl_store);
+}
+
+static int acl_change(struct tree_entry *e)
+{
+	struct acl_command *c = e->visit->arg;
+	struct acl_entry *a = acl_entry_of(e);
 	const struct acl_names names = { .id_of = acl_id_of };
 	const bool adds = c->edit == EDIT_SET || c->edit == EDIT_MODIFY;
-	struct acl_list *inherited = &c->now[SCOPE_DEFAULT];
-	int rv = acl_read(c, a);
+	struct acl_list *inherited = &a->now[SCOPE_DEFAULT];
+	int rv = e->item.code;
 
-	memcpy(c->now, c->was, sizeof(c->now));
+	memcpy(a->now, a->was, sizeof(a->now));
 	if (!rv)
-		rv = acl_spec_edit(c->now, c->edit, c->spec.at, &names,
+		rv = acl_spec_edit(a->now, c->edit, c->spec.at, &names,
 				   &c->cli->err);
-	if (!rv && inherited->len && !S_ISDIR(a->mode)) {
+	if (!rv && inherited->len && !S_ISDIR(e->mode)) {
 		if (!cli_flag(c->cli, 'R'))
 			return err_set(&c->cli->err, -ENOTDIR,
 				       "only directories have a default ACL");
 		inherited->len = 0;
 	}
 	for (enum acl_scope s = 0; s < SCOPES && !rv; s++)
-		if (adds && acl_is_changed(c, s) &&
-		    acl_is_extended(c->now[s].len))
+		if (adds && acl_is_changed(a, s) &&
+		    acl_is_extended(a->now[s].len))
 			rv = acl_check_mountpoints(c);
-	for (enum acl_scope s = 0; s < SCOPES && !rv; s++) {
-		const struct xattr x = { text_bytes(xattr_names[s]),
-					 { c->now[s].bytes, c->now[s].len } };
-
-		if (acl_is_changed(c, s))
-			rv = cli_call(c->cli,
-				      client_set_xattr(at, x,
-						       x.value.len
-							       ? XATTR_ALWAYS
-							       : XATTR_REMOVE),
-				      NULL, NULL);
-	}
-	return rv;
+	return rv ? acl_end(e, rv) : acl_store(e);
 }
 
-/* Skips symbolic links, and entries that were removed meanwhile. */
-static int acl_on_entry(void *arg, const struct dirent *e, const char *path)
+static void acl_on_read(struct pipeline_item *item, const void *reply)
 {
-	struct acl_command *c = arg;
-	const struct client_at by_id = { e->attr.id, "" };
-	const int rv =
-		S_ISLNK(e->attr.mode) ? 0 : acl_change(c, &e->attr, by_id);
+	acl_on_xattrs(container_of(item, struct acl_entry, tree.item)->was,
+		      reply);
+}
 
-	if (rv == -ENOENT || rv == -ESTALE)
+static int acl_read(struct tree_entry *e)
+{
+	struct acl_entry *a = acl_entry_of(e);
+
+	if (S_ISLNK(e->mode) && !a->is_argument)
 		return 0;
-	return rv ? err_wrap(&c->cli->err, rv, "%s", path) : 0;
+	acl_spec_of_mode(&a->was[SCOPE_ACCESS], e->mode);
+	return tree_call(e, client_xattrs(e->id), acl_on_read, acl_change);
+}
+
+static int acl_unlisted(struct tree_visit *v, const char *path, int code)
+{
+	return list_leave_out(v->cli, path, code);
 }
 
 static int acl_change_tree(void *arg, const char *path)
 {
 	struct acl_command *c = arg;
-	/* A sorted walk visits outside the callback of the listing, so the
-	 * visitor may call the cluster. */
-	struct list_walk walk = { .cli = c->cli,
-				  .recursive = true,
-				  .compare = list_compare_names,
-				  .visit = acl_on_entry,
-				  .arg = c };
+	struct walk_check check = { 0 };
+	struct tree_visit visit = {
+		.cli = c->cli,
+		.arg = c,
+		.width = TREE_CHANGES,
+		.entry_size = sizeof(struct acl_entry),
+		.entries = CLIENT_ENTRIES_ALL,
+		.check = &check,
+		.enter = acl_read,
+		.unlisted = acl_unlisted,
+	};
+	struct acl_entry top = { .tree = { .visit = &visit, .path = path },
+				 .is_argument = true };
 	struct attr a;
 	int rv = list_self(c->cli, path, false, acl_on_stat, &a);
 
-	if (!rv)
-		rv = acl_change(c, &a, cli_at(path));
-	if (!rv && S_ISDIR(a.mode) && cli_flag(c->cli, 'R'))
-		rv = list_walk(&walk, path);
+	if (rv)
+		return rv;
+	top.tree.id = a.id;
+	top.tree.mode = a.mode;
+	rv = tree_run_one(&top.tree, acl_read);
+	if (rv == TREE_DESCEND)
+		rv = cli_flag(c->cli, 'R')
+			     ? list_tree_end(c->cli, &check, path,
+					     tree_visit(&visit, path))
+			     : 0;
 	if (!rv && c->cli->json)
 		cli_tell_done(c->cli, "%s", path);
 	return rv;

@@ -9,80 +9,60 @@
 
 #define END_BYTES 1024 /* of head and tail, if no other number is given */
 
-/* What to print of each file. */
-struct part {
-	struct cli *cli;
-	enum { ALL, HEAD, TAIL } which;
-	uint64_t bytes;
-	const char *path;
-};
-
 static int on_bytes(void *arg, const void *buf, size_t n)
 {
-	const struct part *p = arg;
+	const struct content *c = arg;
 
-	if (fwrite(buf, 1, n, p->cli->out) != n)
-		return err_set(&p->cli->err, -errno, "%s: cannot write: %m",
-			       p->path);
+	if (fwrite(buf, 1, n, c->cli->out) != n)
+		return err_set(&c->cli->err, -errno, "%s: cannot write: %m",
+			       c->path);
 	return 0;
 }
 
-static int print_part(void *arg, const char *path)
+static int print_part(void *arg ATTR_UNUSED, struct content *c)
 {
-	struct part *p = arg;
-	struct content c;
-	uint64_t from = 0, to;
-	int rv = content_open(&c, p->cli, path);
-
-	if (rv)
-		return rv;
-	to = c.length;
-	if (p->which == HEAD && p->bytes < c.length)
-		to = p->bytes;
-	if (p->which == TAIL && p->bytes < c.length)
-		from = c.length - p->bytes;
-	p->path = path;
-	return content_read(&c, from, to, on_bytes, p);
+	return content_read_part(c, on_bytes, c);
 }
 
-static int print_files(struct part *p, int argc, char **argv)
+static int print_files(struct cli *cli, struct content_part part, int argc,
+		       char **argv)
 {
-	if (p->cli->json)
-		return cli_misuse(p->cli, "--json cannot be used with commands "
-					  "that print the contents of files");
-	return cli_each_path(p->cli, argc, argv, print_part, p);
+	if (cli->json)
+		return cli_misuse(cli, "--json cannot be used with commands "
+				       "that print the contents of files");
+	return content_each(cli, argc, argv, part, print_part, NULL);
 }
 
 int cmd_cat(struct cli *cli, int argc, char **argv)
 {
-	struct part p = { .cli = cli, .which = ALL };
+	const struct content_part all = { .which = CONTENT_ALL };
 
-	return print_files(&p, argc, argv);
+	return print_files(cli, all, argc, argv);
 }
 
-static int print_end(struct part *p, int argc, char **argv)
+static int print_end(struct cli *cli, struct content_part part, int argc,
+		     char **argv)
 {
-	const char *bytes = cli_flag_value(p->cli, 'c');
+	const char *bytes = cli_flag_value(cli, 'c');
 
-	p->bytes = END_BYTES;
-	if (bytes && text_parse_size(bytes, &p->bytes))
-		return cli_misuse(p->cli,
+	if (bytes && text_parse_size(bytes, &part.bytes))
+		return cli_misuse(cli,
 				  "--bytes %s: expected a number, optionally "
 				  "followed by K, M, G or T",
 				  bytes);
-	return print_files(p, argc, argv);
+	return print_files(cli, part, argc, argv);
 }
 
 int cmd_head(struct cli *cli, int argc, char **argv)
 {
-	struct part p = { .cli = cli, .which = HEAD };
+	const struct content_part head = { CONTENT_HEAD, END_BYTES };
 
-	return print_end(&p, argc, argv);
+	return print_end(cli, head, argc, argv);
 }
 
 int cmd_tail(struct cli *cli, int argc, char **argv)
 {
-	struct part p = { .cli = cli, .which = TAIL };
+	const struct content_part tail = { CONTENT_TAIL, END_BYTES };
 
-	return print_end(&p, argc, argv);
+	return print_end(cli, tail, argc, argv);
 }

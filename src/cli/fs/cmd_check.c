@@ -1,5 +1,5 @@
 /* `fs checkConsistency` has the master compare what it knows with
- * under-storage, one directory after the other. */
+ * the storage, several directories at a time. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -8,8 +8,11 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
-#include "cli/list.h"
 #include "cli/text.h"
+#include "cli/tree_visit.h"
+
+/* The master holds the storage's listing of each directory that it compares. */
+enum { DIRECTORIES_AT_ONCE = 16 };
 
 /* What is said of a difference, by its `kind`. */
 static const char *const kinds[] = {
@@ -21,18 +24,21 @@ static const char *const kinds[] = {
 
 struct check {
 	struct cli *cli;
-	const char *path; /* what is being compared */
-	struct walk tree;
-	struct walk_check renames;
-	bool repair, is_file, differs;
+	bool repair, is_file;
 	bool left_out;  /* a directory could not be compared */
 	uint64_t found; /* differences */
 };
 
-static void print_difference(struct check *c, const struct difference *d)
+/* A directory or file that is being compared. */
+struct check_entry {
+	struct tree_entry tree;
+	bool is_argument, differs;
+};
+
+static void print_difference(struct check *c, const char *in,
+			     const struct difference *d)
 {
-	char *path =
-		c->is_file ? mem_str(c->path) : list_join(c->path, &d->name);
+	char *path = c->is_file ? mem_str(in) : list_join(in, &d->name);
 	const char *kind = d->kind < ARRAY_SIZE(kinds) ? kinds[d->kind] : "?";
 
 	if (c->cli->json) {
@@ -52,20 +58,21 @@ static void print_difference(struct check *c, const struct difference *d)
 	free(path);
 }
 
-static int on_checked(void *arg, const void *reply)
+static void on_checked(struct pipeline_item *item, const void *reply)
 {
+	struct check_entry *e =
+		container_of(item, struct check_entry, tree.item);
 	const struct check_reply *r = reply;
-	struct check *c = arg;
+	struct check *c = e->tree.visit->arg;
 	size_t i;
 
-	c->differs = r->differences.n > 0;
+	e->differs = r->differences.n > 0;
 	for (i = 0; i < r->differences.n; i++)
-		print_difference(c, &r->differences.at[i]);
+		print_difference(c, e->tree.path, &r->differences.at[i]);
 	if (r->left_out && !c->cli->json)
-		fprintf(c->cli->out, "%s: %llu more\n", TEXT_PATH(c->path),
+		fprintf(c->cli->out, "%s: %llu more\n", TEXT_PATH(e->tree.path),
 			(unsigned long long)r->left_out);
 	c->found += r->left_out;
-	return 0;
 }
 
 static int on_nothing(void *arg ATTR_UNUSED, const struct dirent *e ATTR_UNUSED)
@@ -74,31 +81,46 @@ static int on_nothing(void *arg ATTR_UNUSED, const struct dirent *e ATTR_UNUSED)
 }
 
 /* Asks under-storage again: what it says is learned. */
-static int refresh(struct check *c)
+static int refresh(struct check *c, const char *path)
 {
 	if (c->is_file)
-		return list_self(c->cli, c->path, true, on_nothing, NULL);
-	return list_directory(c->cli, c->path, CLIENT_ENTRIES_REFRESHED,
+		return list_self(c->cli, path, true, on_nothing, NULL);
+	return list_directory(c->cli, path, CLIENT_ENTRIES_REFRESHED,
 			      on_nothing, NULL);
 }
 
-static int check_one(void *arg)
+/* What was removed is a difference, which its parent has reported. */
+static bool check_is_reported(const struct check *c, int code)
 {
-	struct check *c = arg;
-	const char *path = c->tree.at->path;
-	int rv;
+	return code == -ENOENT && c->found;
+}
 
-	c->path = path;
-	c->tree.at->id =
-		0; /* list the path that is compared, even after a rename */
-	rv = cli_call(c->cli, client_check(path), on_checked, c);
-	if (!rv && c->differs && c->repair)
-		rv = refresh(c);
-	if (!rv && !c->is_file)
-		rv = list_tree_directory(c->cli, &c->tree, &c->renames,
-					 CLIENT_ENTRIES_KNOWN);
-	/* What was removed is a difference, and told by its parent. */
-	return rv == -ENOENT && c->found ? 0 : rv;
+static int check_failed(struct tree_visit *v, const char *path, int code)
+{
+	return check_is_reported(v->arg, code)
+		       ? 0
+		       : list_leave_out(v->cli, path, code);
+}
+
+static int check_end(struct tree_entry *tree)
+{
+	const struct check_entry *e =
+		container_of(tree, struct check_entry, tree);
+	struct check *c = tree->visit->arg;
+	int rv = tree->item.code;
+
+	tree->id =
+		0; /* List the path that was compared, even after a rename. */
+	if (!rv && e->differs && c->repair)
+		rv = refresh(c, tree->path);
+	if (!rv)
+		return c->is_file ? 0 : TREE_DESCEND;
+	return e->is_argument ? rv : check_failed(tree->visit, tree->path, rv);
+}
+
+static int check_begin(struct tree_entry *e)
+{
+	return tree_call(e, client_check(e->path), on_checked, check_end);
 }
 
 static int on_root(void *arg, const void *reply)
@@ -118,13 +140,31 @@ static int on_root(void *arg, const void *reply)
 
 static int check_tree(struct check *c, const char *path)
 {
+	struct walk_check renames = { 0 };
+	struct tree_visit visit = {
+		.cli = c->cli,
+		.arg = c,
+		.width = DIRECTORIES_AT_ONCE,
+		.entry_size = sizeof(struct check_entry),
+		.entries = CLIENT_ENTRIES_KNOWN,
+		.only_directories = true,
+		.check = &renames,
+		.enter = check_begin,
+		.unlisted = check_failed,
+	};
+	struct check_entry top = { .tree = { .visit = &visit, .path = path },
+				   .is_argument = true };
 	int rv = cli_call(c->cli, client_stat(path, false), on_root, c);
 
 	if (rv)
 		return rv;
-	walk_open(&c->tree, path, NULL);
-	rv = list_tree(c->cli, &c->tree, check_one, c, &c->left_out);
-	rv = list_tree_end(c->cli, &c->renames, path, rv);
+	rv = tree_run_one(&top.tree, check_begin);
+	if (rv == TREE_DESCEND)
+		rv = tree_visit(&visit, path);
+	c->left_out = rv == CLI_PARTLY;
+	if (c->left_out || check_is_reported(c, rv))
+		rv = 0;
+	rv = list_tree_end(c->cli, &renames, path, rv);
 	c->left_out |= rv == CLI_PARTLY;
 	return rv < 0 ? rv : 0;
 }

@@ -83,25 +83,23 @@ static void print(const struct sum *s, const char *path, const char *hex)
 	fputc('\n', s->cli->out);
 }
 
-static int sum_file(void *arg, const char *path)
+static int sum_file(void *arg, struct content *c)
 {
 	char hex[2 * EVP_MAX_MD_SIZE + 1];
 	struct sum *s = arg;
-	struct content c;
-	int rv = content_open(&c, s->cli, path);
+	int rv;
 
-	if (rv)
-		return rv;
 	begin(s);
-	rv = content_read(&c, 0, c.length, on_bytes, s);
+	rv = content_read_part(c, on_bytes, s);
 	end(s, hex);
 	if (!rv)
-		print(s, path, hex);
+		print(s, c->path, hex);
 	return rv;
 }
 
 int cmd_checksum(struct cli *cli, int argc, char **argv)
 {
+	const struct content_part all = { .which = CONTENT_ALL };
 	struct sum s = { .cli = cli, .many = argc > 1 };
 
 	s.algorithm = cli_choice(cli, 'a');
@@ -109,5 +107,6 @@ int cmd_checksum(struct cli *cli, int argc, char **argv)
 		return CLI_USAGE;
 	if (s.algorithm < 0)
 		s.algorithm = MD5;
-	return cli_end_items(cli, cli_each_path(cli, argc, argv, sum_file, &s));
+	return cli_end_items(cli,
+			     content_each(cli, argc, argv, all, sum_file, &s));
 }

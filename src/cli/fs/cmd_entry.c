@@ -15,6 +15,7 @@
 #include "cli/list.h"
 #include "cli/persist_wait.h"
 #include "cli/text.h"
+#include "cli/tree_visit.h"
 
 /* mkdir, touch */
 
@@ -92,18 +93,7 @@ struct set_attr_command {
 	char *text; /* success message; %s is the path */
 	const char
 		*symbolic; /* a mode that depends on the current one, or NULL */
-
-	struct walk_check check;
-	struct walk tree; /* with -R: the entries that remain to be changed */
 };
-
-static int list_below(struct set_attr_command *c)
-{
-	const int rv = list_tree_directory(c->cli, &c->tree, &c->check,
-					   CLIENT_ENTRIES_ALL);
-
-	return rv == -ENOTDIR || rv == -ENOENT ? 0 : rv;
-}
 
 static void choose_mode(struct set_attr_command *c, uint32_t current)
 {
@@ -117,39 +107,63 @@ static int on_current_mode(void *arg, const struct dirent *e)
 	return 0;
 }
 
-/* The id follows a rename.  The path finds an entry that was replaced, or
- * forgotten by the leader. */
-static int change_entry(struct set_attr_command *c, const struct walk_item *e)
+/* Skips entries that were removed meanwhile, and read-only mounts, which are
+ * not even listed. */
+static int change_end(struct tree_entry *e)
 {
-	int rv;
+	const int rv = e->item.code;
 
-	choose_mode(c, e->mode);
-	c->what.at = (struct client_at){ e->id, "" };
-	rv = cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
-	if (rv != -ESTALE)
-		return rv;
-	c->what.at = cli_at(e->path);
-	return cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
+	if (!rv)
+		return S_ISDIR(e->mode) ? TREE_DESCEND : 0;
+	return rv == -ENOENT || rv == -ENOTDIR || rv == -EROFS ? 0 : rv;
 }
 
-/* Changes everything below `path`.  Skips entries that were removed meanwhile,
- * and read-only mounts, which are not even listed. */
+static int change_at(struct tree_entry *e, struct client_at at,
+		     tree_step_fn next)
+{
+	struct set_attr_command *c = e->visit->arg;
+
+	choose_mode(c, e->mode);
+	c->what.at = at;
+	return tree_call(e, client_set_attr(&c->what), NULL, next);
+}
+
+/* The path finds an entry that was replaced, or forgotten by the leader. */
+static int change_by_path(struct tree_entry *e)
+{
+	return e->item.code == -ESTALE
+		       ? change_at(e, cli_at(e->path), change_end)
+		       : change_end(e);
+}
+
+/* The id follows a rename. */
+static int change_by_id(struct tree_entry *e)
+{
+	return change_at(e, (struct client_at){ e->id, "" }, change_by_path);
+}
+
+static int change_unlisted(struct tree_visit *v ATTR_UNUSED,
+			   const char *path ATTR_UNUSED, int code)
+{
+	return code == -ENOTDIR || code == -ENOENT ? 0 : code;
+}
+
 static int change_below(struct set_attr_command *c, const char *path)
 {
-	int rv;
+	struct walk_check check = { 0 };
+	struct tree_visit visit = {
+		.cli = c->cli,
+		.arg = c,
+		.width = TREE_CHANGES,
+		.entry_size = sizeof(struct tree_entry),
+		.entries = CLIENT_ENTRIES_ALL,
+		.check = &check,
+		.enter = change_by_id,
+		.unlisted = change_unlisted,
+	};
+	const int rv = change_unlisted(&visit, path, tree_visit(&visit, path));
 
-	c->tree.with_files = true;
-	walk_open(&c->tree, path, NULL);
-	rv = list_below(c);
-	while (!rv && walk_next(&c->tree)) {
-		rv = change_entry(c, c->tree.at);
-		if (!rv && S_ISDIR(c->tree.at->mode))
-			rv = list_below(c);
-		else if (rv == -ENOENT || rv == -ENOTDIR || rv == -EROFS)
-			rv = 0;
-	}
-	walk_close(&c->tree);
-	return list_tree_end(c->cli, &c->check, path, rv);
+	return list_tree_end(c->cli, &check, path, rv);
 }
 
 static int change_one(void *arg, const char *path)

@@ -14,8 +14,8 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
-#include "cli/list.h"
 #include "cli/text.h"
+#include "cli/tree_visit.h"
 
 struct rm_command {
 	struct cli *cli;
@@ -23,22 +23,8 @@ struct rm_command {
 
 	/* State for the current argument. */
 	const char *path;
-	bool is_top;                /* / or the root of a mount: only emptied */
-	struct walk_check *renames; /* if `is_top` */
+	bool is_top; /* / or the root of a mount: only emptied */
 };
-
-static int remove_at_once(const struct rm_command *r, const char *path)
-{
-	return cli_call(r->cli,
-			r->cache_only
-				? client_remove_cached(cli_at(path))
-				: client_remove(cli_at(path),
-						r->recursive ? REMOVE_ALL
-							     : REMOVE_FILE),
-			NULL, NULL);
-}
-
-static int remove_content(struct rm_command *r);
 
 /* The result of a stat of the path. */
 struct rm_target {
@@ -93,72 +79,109 @@ static int may_remove(struct rm_command *r)
 		       : 0;
 }
 
-/* Unlike remove_at_once(), this accepts that subdirectories have stayed. */
-static int uncache_emptied(const struct rm_command *r, const char *path)
+/* Other mounts, and entries that the caller may not remove, are reported and
+ * left unchanged.  The caller reports a failure of the argument itself. */
+static int remove_failed(struct tree_visit *v, const char *path, int code)
 {
-	struct client_operation op = client_remove_cached(cli_at(path));
+	const struct rm_command *r = v->arg;
 
-	op.request.remove.what = REMOVE_DIRECTORY;
-	return cli_call(r->cli, op, NULL, NULL);
+	if (path == r->path)
+		return code;
+	if (code != -EBUSY && code != -EROFS && code != -EACCES &&
+	    code != -EPERM)
+		return code == -ENOENT ? 0 : code;
+	cli_failed_at(v->cli, path);
+	return CLI_PARTLY;
+}
+
+static int remove_end(struct tree_entry *e)
+{
+	return remove_failed(e->visit, e->path, e->item.code);
+}
+
+static int remove_at_once(struct tree_entry *e, tree_step_fn next)
+{
+	const struct rm_command *r = e->visit->arg;
+	const struct client_at at = cli_at(e->path);
+
+	return tree_call(
+		e,
+		r->cache_only ? client_remove_cached(at)
+			      : client_remove(at, r->recursive ? REMOVE_ALL
+							       : REMOVE_FILE),
+		NULL, next);
 }
 
 /* The master removes no whole tree for a caller whose modes it checks, and
  * drops none from the cache that may have permissions of its own.  That is done
  * entry by entry. */
-static int remove_path(const struct rm_command *r, const char *path)
+static int remove_tried(struct tree_entry *e)
 {
-	struct rm_command inner = { .cli = r->cli,
-				    .recursive = true,
-				    .cache_only = r->cache_only,
-				    .path = path };
-	int rv = remove_at_once(r, path);
-
-	if (rv != -ENOTEMPTY)
-		return rv;
-	rv = remove_content(&inner);
-	if (!rv)
-		rv = remove_at_once(r, path);
-	return rv == -ENOTEMPTY && r->cache_only ? uncache_emptied(r, path)
-						 : rv;
+	e->id = 0; /* Entries are removed by path, so list that path. */
+	return e->item.code == -ENOTEMPTY ? TREE_DESCEND : remove_end(e);
 }
 
-/* Empties r->path.  Other mounts below it, and entries that the caller may not
- * remove, are reported and left unchanged. */
-static int remove_content(struct rm_command *r)
+static int remove_entry(struct tree_entry *e)
 {
-	struct walk tree = { .in_order = true, .with_files = true };
-	int rv, code;
+	return remove_at_once(e, remove_tried);
+}
 
-	walk_open(&tree, r->path, NULL);
-	rv = list_tree_directory(r->cli, &tree, r->renames,
-				 r->cache_only ? CLIENT_ENTRIES_KNOWN
-					       : CLIENT_ENTRIES_ALL);
-	while (rv >= 0 && walk_next(&tree)) {
-		code = remove_path(r, tree.at->path);
-		if (code == -EBUSY || code == -EROFS || code == -EACCES ||
-		    code == -EPERM) {
-			cli_failed_at(r->cli, tree.at->path);
-			rv = CLI_PARTLY;
-		} else if (code && code != -ENOENT) {
-			rv = code;
-		}
-	}
-	walk_close(&tree);
-	return rv;
+/* Unlike remove_at_once(), this accepts that subdirectories have stayed. */
+static int remove_uncache_rest(struct tree_entry *e)
+{
+	struct client_operation op = client_remove_cached(cli_at(e->path));
+
+	if (e->item.code != -ENOTEMPTY)
+		return remove_end(e);
+	op.request.remove.what = REMOVE_DIRECTORY;
+	return tree_call(e, op, NULL, remove_end);
+}
+
+static int remove_emptied(struct tree_entry *e)
+{
+	const struct rm_command *r = e->visit->arg;
+
+	return remove_at_once(e,
+			      r->cache_only ? remove_uncache_rest : remove_end);
 }
 
 /* No removal of the directory itself proves that it is empty.  A renamed entry
  * that still exists has escaped, even if it was listed. */
-static int empty_top(struct rm_command *r)
+static int empty_top(struct tree_visit *v, const char *path)
 {
 	struct walk_check renames = { 0 };
 	int rv;
 
-	r->renames = &renames;
-	rv = remove_content(r);
-	r->renames = NULL;
+	v->check = &renames;
+	rv = tree_visit(v, path);
+	v->check = NULL;
 	entry_set_clear(&renames.met);
-	return list_tree_end(r->cli, &renames, r->path, rv);
+	return list_tree_end(v->cli, &renames, path, rv);
+}
+
+static int remove_path(struct rm_command *r)
+{
+	struct tree_visit visit = {
+		.cli = r->cli,
+		.arg = r,
+		.width = TREE_CHANGES,
+		.entry_size = sizeof(struct tree_entry),
+		.entries = r->cache_only ? CLIENT_ENTRIES_KNOWN
+					 : CLIENT_ENTRIES_ALL,
+		.enter = remove_entry,
+		.leave = remove_emptied,
+		.unlisted = remove_failed,
+	};
+	struct tree_entry top = { .visit = &visit, .path = r->path };
+	int rv;
+
+	if (r->is_top)
+		return empty_top(&visit, r->path);
+	rv = tree_run_one(&top, remove_entry);
+	if (rv != TREE_DESCEND)
+		return rv;
+	rv = tree_visit(&visit, r->path);
+	return rv ? rv : tree_run_one(&top, remove_emptied);
 }
 
 static int remove_one(void *arg, const char *path)
@@ -174,7 +197,7 @@ static int remove_one(void *arg, const char *path)
 	if (rv == -ENOENT && cli_flag(r->cli, 'f'))
 		return 0;
 	if (!rv)
-		rv = r->is_top ? empty_top(r) : remove_path(r, path);
+		rv = remove_path(r);
 	if (rv == -EISDIR)
 		return err_set(&r->cli->err, -EISDIR,
 			       "%s is a directory, to remove it, please use "

@@ -6,10 +6,16 @@
 
 #include "base/mem.h"
 #include "cli/list.h"
+#include "cli/pipeline.h"
 #include "runtime/loop/loop_uv.h"
 
 /* Bytes a read. */
 #define CHUNK (4u << 20)
+
+enum {
+	AHEAD_FILES = 64,
+	AHEAD_BYTES = 1 << 20, /* a longer part is not read ahead */
+};
 
 static int on_stat(void *arg, const struct dirent *e)
 {
@@ -81,4 +87,119 @@ int content_read(struct content *c, uint64_t from, uint64_t to, content_fn fn,
 	}
 	free(buf);
 	return rv;
+}
+
+/* ---- many files ---- */
+
+/* An argument, from its lookup until its turn. */
+struct content_item {
+	struct pipeline_item item;
+	struct content content;
+	struct content_part part;
+	char *path;
+};
+
+static void content_select(struct content *c, struct content_part part)
+{
+	const uint64_t n = part.which != CONTENT_ALL && part.bytes < c->length
+				   ? part.bytes
+				   : c->length;
+
+	c->from = part.which == CONTENT_TAIL ? c->length - n : 0;
+	c->to = c->from + n;
+}
+
+static void content_read_ahead(struct pipeline_item *item, const void *reply)
+{
+	struct content_item *i = container_of(item, struct content_item, item);
+	const struct attr *a = &((const struct stat_reply *)reply)->attr;
+	struct content *c = &i->content;
+
+	c->id = a->id;
+	c->length = a->length;
+	content_select(c, i->part);
+	if (!S_ISREG(a->mode) || c->to - c->from > AHEAD_BYTES)
+		return;
+	c->ahead = mem_resize(NULL, c->to - c->from + 1, 1);
+	pipeline_read(item, &(struct client_read){ .id = c->id,
+						   .length = c->length,
+						   .offset = c->from,
+						   .buf = c->ahead,
+						   .len = c->to - c->from });
+}
+
+/* Returns 0, or the command's status if the argument is not a path. */
+static int content_add(struct pipeline *p, const char *word,
+		       struct content_part part, bool reads_ahead)
+{
+	struct content_item *i;
+	char *path;
+	const int rv = cli_path(p->cli, word, &path);
+
+	if (rv)
+		return rv;
+	i = mem_alloc(sizeof(*i));
+	i->content = (struct content){ .cli = p->cli, .path = path };
+	i->part = part;
+	i->path = path;
+	pipeline_add(p, &i->item);
+	if (reads_ahead)
+		pipeline_call(&i->item, client_stat(path, false),
+			      content_read_ahead);
+	return 0;
+}
+
+/* A file that was not read ahead is looked up now, because it may have been
+ * replaced while it waited.  That also reports its errors. */
+static int content_take(struct pipeline *p, content_file_fn fn, void *arg)
+{
+	struct content_item *i =
+		container_of(pipeline_take(p), struct content_item, item);
+	struct content *c = &i->content;
+	int rv = 0;
+
+	if (i->item.code || !c->ahead) {
+		free(c->ahead);
+		rv = content_open(c, p->cli, i->path);
+		content_select(c, i->part);
+	}
+	if (!rv)
+		rv = fn(arg, c);
+	free(c->ahead);
+	free(i->path);
+	free(i);
+	return rv;
+}
+
+int content_each(struct cli *cli, int argc, char **argv,
+		 struct content_part part, content_file_fn fn, void *arg)
+{
+	int added = 0, failed = 0, status = 0;
+	struct pipeline p;
+
+	pipeline_init(&p, cli);
+	for (int taken = 0; taken < argc; taken++) {
+		/* Files go alone until one has been read, which connects to
+		 * the cluster. */
+		const size_t width = taken > failed ? AHEAD_FILES : 1;
+
+		while (!status && added < argc && p.n < width)
+			status =
+				content_add(&p, argv[added++], part, width > 1);
+		if (!p.n)
+			break;
+		if (content_take(&p, fn, arg)) {
+			cli_failed_at(cli, argv[taken]);
+			failed++;
+		}
+	}
+	if (status)
+		return status;
+	return !failed ? CLI_DONE : failed < argc ? CLI_PARTLY : CLI_FAILED;
+}
+
+int content_read_part(struct content *c, content_fn fn, void *arg)
+{
+	return c->ahead ? fn(arg, c->ahead, c->to - c->from)
+			: content_read(c, c->from, c->to, fn, arg);
 }

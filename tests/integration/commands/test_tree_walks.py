@@ -124,14 +124,14 @@ def test_a_walk_is_checked_across_a_restart_of_the_master(trees, renames,
 
 def test_rm_does_not_call_a_mount_empty_after_a_rename(cluster):
     os.makedirs(cluster.storage)
-    for i in range(300):
-        open("%s/f%03d" % (cluster.storage, i), "w").close()
+    for i in range(5000):
+        open("%s/f%04d" % (cluster.storage, i), "w").close()
     cluster.start_writable()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         rm = pool.submit(cluster.fs, "rm", "-R", "-f", "/", check=False)
         acached.wait_for("rm has begun", lambda: cluster.fs(
-            "test", "-e", "/f000", check=False).returncode, every=0)
-        too_late = cluster.fs("mv", "/f299", "/a", check=False).returncode
+            "test", "-e", "/f0000", check=False).returncode, every=0)
+        too_late = cluster.fs("mv", "/f4999", "/a", check=False).returncode
         assert rm.result().returncode == (0 if too_late else 3)
 
 
