@@ -4,7 +4,10 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
+#include <string.h>
 
+#include "base/mem.h"
 #include "runtime/loop/loop_uv.h"
 
 void pipeline_init(struct pipeline *p, struct cli *cli)
@@ -21,26 +24,27 @@ void pipeline_add(struct pipeline *p, struct pipeline_item *item)
 }
 
 static void pipeline_end_call(struct pipeline_item *item, int code,
-			      const struct err *err)
+			      const struct err *err, const void *reply)
 {
+	struct pipeline *p = item->pipeline;
+
 	item->is_busy = false;
 	item->code = code;
 	if (code)
 		err_set(&item->err, code, "%s",
 			err->msg[0] ? err->msg : err_text(code));
-	if (item->pipeline->items.next == &item->link)
-		loop_uv_stop(item->pipeline->cli->loop);
+	else if (reply && item->on_reply)
+		item->on_reply(item, reply);
+	/* A second stop could come after the run, and end the next one. */
+	if (p->awaited == item && !item->is_busy)
+		loop_uv_stop(p->cli->loop);
 }
 
 static void pipeline_on_reply(struct cluster_call *call, int code,
 			      const void *reply)
 {
-	struct pipeline_item *item =
-		container_of(call, struct pipeline_item, call);
-
-	pipeline_end_call(item, code, &call->err);
-	if (!code && item->on_reply)
-		item->on_reply(item, reply);
+	pipeline_end_call(container_of(call, struct pipeline_item, call), code,
+			  &call->err, reply);
 }
 
 void pipeline_call(struct pipeline_item *item,
@@ -61,7 +65,7 @@ static void pipeline_on_read(struct client_read *read, ssize_t n)
 	const int code = n < 0 ? (int)n : (size_t)n < read->len ? -EIO : 0;
 
 	pipeline_end_call(container_of(read, struct pipeline_item, read), code,
-			  &read->err);
+			  &read->err, NULL);
 }
 
 void pipeline_read(struct pipeline_item *item, const struct client_read *read)
@@ -79,11 +83,102 @@ struct pipeline_item *pipeline_take(struct pipeline *p)
 	if (!p->n)
 		return NULL;
 	item = list_entry(p->items.next, struct pipeline_item, link);
+	p->awaited = item;
 	while (item->is_busy)
 		loop_uv_run(p->cli->loop);
+	p->awaited = NULL;
 	list_remove(&item->link);
 	p->n--;
 	if (item->code)
 		p->cli->err = item->err;
 	return item;
+}
+
+/* ---- the arguments of a command ---- */
+
+/* The order rules out that a name comes twice. */
+static bool pipeline_is_later_sibling(const char *path, const char *of)
+{
+	const size_t dir = (size_t)(strrchr(path, '/') - path) + 1;
+
+	return strncmp(path, of, dir) == 0 && of[dir] &&
+	       !strchr(of + dir, '/') && strcmp(path, of) > 0;
+}
+
+static struct pipeline_path *pipeline_newest(const struct pipeline *p)
+{
+	return p->n ? list_entry(p->items.prev, struct pipeline_path, item.link)
+		    : NULL;
+}
+
+/* Returns 0, or the command's status if the word is not a path. */
+static int pipeline_add_path(struct pipeline *p, const char *word,
+			     const struct pipeline_paths *how)
+{
+	const struct pipeline_path *before = pipeline_newest(p);
+	struct pipeline_path *item;
+	char *path;
+	const int rv = cli_path(p->cli, word, &path);
+
+	if (rv)
+		return rv;
+	item = mem_alloc(how->item_size);
+	item->arg = how->arg;
+	item->path = path;
+	item->is_early = p->cli->client &&
+			 (!how->changes || !before ||
+			  pipeline_is_later_sibling(path, before->path));
+	pipeline_add(p, &item->item);
+	if (item->is_early)
+		how->begin(item);
+	return 0;
+}
+
+/* No argument overtakes one that has not begun. */
+static bool pipeline_has_room(const struct pipeline *p, size_t width)
+{
+	return !p->n || (p->n < width && pipeline_newest(p)->is_early);
+}
+
+static int pipeline_finish_path(struct pipeline *p,
+				const struct pipeline_paths *how)
+{
+	struct pipeline_path *item =
+		list_entry(p->items.next, struct pipeline_path, item.link);
+	int rv = cli_connect(p->cli);
+
+	if (!rv && !item->is_early)
+		how->begin(item);
+	pipeline_take(p);
+	if (!rv)
+		rv = how->finish(item);
+	free(item->path);
+	free(item);
+	return rv;
+}
+
+int pipeline_each_path(struct cli *cli, int argc, char **argv,
+		       const struct pipeline_paths *how)
+{
+	int added = 0, failed = 0, partly = 0, status = 0, rv;
+	struct pipeline p;
+
+	pipeline_init(&p, cli);
+	for (int taken = 0; taken < argc; taken++) {
+		while (!status && added < argc &&
+		       pipeline_has_room(&p, how->width))
+			status = pipeline_add_path(&p, argv[added++], how);
+		if (!p.n)
+			break;
+		rv = pipeline_finish_path(&p, how);
+		if (rv < 0)
+			cli_failed_at(cli, argv[taken]);
+		failed += rv < 0;
+		partly += rv == CLI_PARTLY;
+	}
+	if (status)
+		return status;
+	return failed + partly == 0 ? CLI_DONE
+	       : failed < argc      ? CLI_PARTLY
+				    : CLI_FAILED;
 }

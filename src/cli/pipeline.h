@@ -14,7 +14,9 @@ struct pipeline {
 	struct cli *cli;
 	size_t n; /* items that have been added, and not taken */
 
-	struct list items; /* private */
+	/* private */
+	struct list items;
+	const struct pipeline_item *awaited;
 };
 
 struct pipeline_item;
@@ -51,3 +53,32 @@ void pipeline_read(struct pipeline_item *item, const struct client_read *read);
 /* Waits until the oldest item is idle, and removes it.  If its call has failed,
  * cli->err has the message.  Returns NULL if no item is left. */
 struct pipeline_item *pipeline_take(struct pipeline *p);
+
+/* ---- the arguments of a command ---- */
+
+struct pipeline_path {
+	struct pipeline_item item;
+	void *arg; /* that of struct pipeline_paths */
+	char *path;
+	bool is_early; /* it was begun when it was added */
+};
+
+struct pipeline_paths {
+	void *arg;
+	size_t width; /* arguments at a time */
+	/* Of the command's struct that begins with a struct pipeline_path.  The
+	 * rest of it is zero at first. */
+	size_t item_size;
+	/* The command changes its paths, so their order may matter.  Only
+	 * different entries of one directory are then in flight together. */
+	bool changes;
+	/* Starts the argument's first call, perhaps ahead of its turn. */
+	void (*begin)(struct pipeline_path *p);
+	/* Does the rest, as the function of cli_each_path() does.  item.code is
+	 * the result of the calls so far. */
+	int (*finish)(struct pipeline_path *p);
+};
+
+/* Like cli_each_path(), and with the same order of output. */
+int pipeline_each_path(struct cli *cli, int argc, char **argv,
+		       const struct pipeline_paths *how);

@@ -101,12 +101,6 @@ static void choose_mode(struct set_attr_command *c, uint32_t current)
 		c->what.mode = current & 07777;
 }
 
-static int on_current_mode(void *arg, const struct dirent *e)
-{
-	choose_mode(arg, e->attr.mode);
-	return 0;
-}
-
 /* Skips entries that were removed meanwhile, and read-only mounts, which are
  * not even listed. */
 static int change_end(struct tree_entry *e)
@@ -166,16 +160,35 @@ static int change_below(struct set_attr_command *c, const char *path)
 	return list_tree_end(c->cli, &check, path, rv);
 }
 
-static int change_one(void *arg, const char *path)
+static void change_argument(struct pipeline_item *item, const void *stat)
 {
-	struct set_attr_command *c = arg;
-	int rv = c->symbolic
-			 ? list_self(c->cli, path, false, on_current_mode, c)
-			 : 0;
+	struct pipeline_path *p =
+		container_of(item, struct pipeline_path, item);
+	struct set_attr_command *c = p->arg;
 
-	c->what.at = cli_at(path);
-	if (!rv)
-		rv = cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
+	if (stat)
+		choose_mode(c, ((const struct stat_reply *)stat)->attr.mode);
+	c->what.at = cli_at(p->path);
+	pipeline_call(item, client_set_attr(&c->what), NULL);
+}
+
+static void change_begin(struct pipeline_path *p)
+{
+	const struct set_attr_command *c = p->arg;
+
+	if (c->symbolic)
+		pipeline_call(&p->item, client_stat(p->path, false),
+			      change_argument);
+	else
+		change_argument(&p->item, NULL);
+}
+
+static int change_finish(struct pipeline_path *p)
+{
+	struct set_attr_command *c = p->arg;
+	const char *path = p->path;
+	int rv = p->item.code;
+
 	if (!rv && cli_flag(c->cli, 'R'))
 		rv = change_below(c, path);
 	if (!rv)
@@ -186,7 +199,15 @@ static int change_one(void *arg, const char *path)
 /* argv[0] is the mode or the owner; the other arguments are paths. */
 static int change_all(struct set_attr_command *c, int argc, char **argv)
 {
-	int rv = cli_each_path(c->cli, argc - 1, argv + 1, change_one, c);
+	const struct pipeline_paths how = {
+		.arg = c,
+		.width = TREE_CHANGES,
+		.item_size = sizeof(struct pipeline_path),
+		.changes = true,
+		.begin = change_begin,
+		.finish = change_finish,
+	};
+	const int rv = pipeline_each_path(c->cli, argc - 1, argv + 1, &how);
 
 	free(c->text);
 	return cli_end_paths(c->cli, rv);

@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/terminal.h"
 #include "cli/text.h"
 #include "cli/tree_visit.h"
 
@@ -32,29 +33,54 @@ struct rm_target {
 	uint64_t files, bytes; /* unpersisted */
 };
 
-static int on_target_stat(void *arg, const void *reply)
+struct rm_argument {
+	struct pipeline_path argument;
+	struct rm_target target;
+	bool is_tried; /* item.code is the result of its removal */
+};
+
+static struct client_operation remove_operation(const struct rm_command *r,
+						const char *path)
 {
+	return r->cache_only
+		       ? client_remove_cached(cli_at(path))
+		       : client_remove(cli_at(path),
+				       r->recursive ? REMOVE_ALL : REMOVE_FILE);
+}
+
+/* Removes the argument at once if may_remove() would have nothing to say. */
+static void on_target_stat(struct pipeline_item *item, const void *reply)
+{
+	struct rm_argument *a =
+		container_of(item, struct rm_argument, argument.item);
+	const struct rm_command *r = a->argument.arg;
 	const struct stat_reply *s = reply;
 
-	*(struct rm_target *)arg = (struct rm_target){
+	a->target = (struct rm_target){
 		.is_directory = S_ISDIR(s->attr.mode),
 		.is_mount_point = s->path.len == s->mount_path.len,
 		.is_writable = s->attr.flags & ATTR_WRITABLE,
 		.files = s->unpersisted_files,
 		.bytes = s->unpersisted_bytes,
 	};
-	return 0;
+	a->is_tried = !a->target.is_mount_point &&
+		      strcmp(a->argument.path, "/") != 0 &&
+		      (!a->target.is_directory || r->recursive) &&
+		      (!a->target.files || cli_flag(r->cli, 'f'));
+	if (a->is_tried)
+		pipeline_call(item, remove_operation(r, a->argument.path),
+			      NULL);
 }
 
-static int may_remove(struct rm_command *r)
+static void remove_begin(struct pipeline_path *p)
 {
-	struct rm_target f = { 0 };
-	char files[64], lost[128] = "";
-	int rv = cli_call(r->cli, client_stat(r->path, false), on_target_stat,
-			  &f);
+	pipeline_call(&p->item, client_stat(p->path, false), on_target_stat);
+}
 
-	if (rv)
-		return rv;
+static int may_remove(struct rm_command *r, struct rm_target f)
+{
+	char files[64], lost[128] = "";
+
 	if (!f.is_writable)
 		return 0; /* the master will refuse, and give the reason */
 	if (f.is_directory && !r->recursive)
@@ -101,15 +127,8 @@ static int remove_end(struct tree_entry *e)
 
 static int remove_at_once(struct tree_entry *e, tree_step_fn next)
 {
-	const struct rm_command *r = e->visit->arg;
-	const struct client_at at = cli_at(e->path);
-
-	return tree_call(
-		e,
-		r->cache_only ? client_remove_cached(at)
-			      : client_remove(at, r->recursive ? REMOVE_ALL
-							       : REMOVE_FILE),
-		NULL, next);
+	return tree_call(e, remove_operation(e->visit->arg, e->path), NULL,
+			 next);
 }
 
 /* The master removes no whole tree for a caller whose modes it checks, and
@@ -184,19 +203,21 @@ static int remove_path(struct rm_command *r)
 	return rv ? rv : tree_run_one(&top, remove_emptied);
 }
 
-static int remove_one(void *arg, const char *path)
+static int remove_finish(struct pipeline_path *p)
 {
-	struct rm_command *r = arg;
-	int rv = cli_connect(r->cli); /* -ENOENT: no cluster */
+	const struct rm_argument *a =
+		container_of(p, struct rm_argument, argument);
+	struct rm_command *r = p->arg;
+	const char *path = p->path;
+	int rv = p->item.code;
 
-	if (rv)
-		return rv;
 	r->path = path;
 	r->is_top = false;
-	rv = may_remove(r);
 	if (rv == -ENOENT && cli_flag(r->cli, 'f'))
 		return 0;
-	if (!rv)
+	if (!rv && !a->is_tried)
+		rv = may_remove(r, a->target);
+	if (a->is_tried ? rv == -ENOTEMPTY : !rv)
 		rv = remove_path(r);
 	if (rv == -EISDIR)
 		return err_set(&r->cli->err, -EISDIR,
@@ -222,11 +243,21 @@ int cmd_rm(struct cli *cli, int argc, char **argv)
 		.cache_only = cli_flag(cli, OPT_CACHE_ONLY) ||
 			      cli_flag(cli, OPT_ALLUXIO_ONLY),
 	};
+	/* A person who interrupts a question expects the rest to stay. */
+	const bool may_ask =
+		!cli_flag(cli, 'f') && terminal_can_ask(cli->errors);
+	const struct pipeline_paths how = {
+		.arg = &r,
+		.width = may_ask ? 1 : TREE_CHANGES,
+		.item_size = sizeof(struct rm_argument),
+		.changes = true,
+		.begin = remove_begin,
+		.finish = remove_finish,
+	};
 	int i;
 
 	for (i = 0; i < argc; i++)
 		if (cli_check_named(cli, argv[i]))
 			return CLI_USAGE;
-	return cli_end_paths(cli,
-			     cli_each_path(cli, argc, argv, remove_one, &r));
+	return cli_end_paths(cli, pipeline_each_path(cli, argc, argv, &how));
 }

@@ -91,12 +91,17 @@ int content_read(struct content *c, uint64_t from, uint64_t to, content_fn fn,
 
 /* ---- many files ---- */
 
+struct content_command {
+	struct cli *cli;
+	struct content_part part;
+	content_file_fn fn;
+	void *arg;
+};
+
 /* An argument, from its lookup until its turn. */
 struct content_item {
-	struct pipeline_item item;
+	struct pipeline_path argument;
 	struct content content;
-	struct content_part part;
-	char *path;
 };
 
 static void content_select(struct content *c, struct content_part part)
@@ -111,13 +116,18 @@ static void content_select(struct content *c, struct content_part part)
 
 static void content_read_ahead(struct pipeline_item *item, const void *reply)
 {
-	struct content_item *i = container_of(item, struct content_item, item);
+	struct content_item *i =
+		container_of(item, struct content_item, argument.item);
+	const struct content_command *command = i->argument.arg;
 	const struct attr *a = &((const struct stat_reply *)reply)->attr;
 	struct content *c = &i->content;
 
-	c->id = a->id;
-	c->length = a->length;
-	content_select(c, i->part);
+	*c = (struct content){ .cli = command->cli,
+			       .path = i->argument.path,
+			       .id = a->id,
+			       .mode = a->mode,
+			       .length = a->length };
+	content_select(c, command->part);
 	if (!S_ISREG(a->mode) || c->to - c->from > AHEAD_BYTES)
 		return;
 	c->ahead = mem_resize(NULL, c->to - c->from + 1, 1);
@@ -128,74 +138,49 @@ static void content_read_ahead(struct pipeline_item *item, const void *reply)
 						   .len = c->to - c->from });
 }
 
-/* Returns 0, or the command's status if the argument is not a path. */
-static int content_add(struct pipeline *p, const char *word,
-		       struct content_part part, bool reads_ahead)
+static void content_begin(struct pipeline_path *p)
 {
-	struct content_item *i;
-	char *path;
-	const int rv = cli_path(p->cli, word, &path);
-
-	if (rv)
-		return rv;
-	i = mem_alloc(sizeof(*i));
-	i->content = (struct content){ .cli = p->cli, .path = path };
-	i->part = part;
-	i->path = path;
-	pipeline_add(p, &i->item);
-	if (reads_ahead)
-		pipeline_call(&i->item, client_stat(path, false),
-			      content_read_ahead);
-	return 0;
+	pipeline_call(&p->item, client_stat(p->path, false),
+		      content_read_ahead);
 }
 
-/* A file that was not read ahead is looked up now, because it may have been
- * replaced while it waited.  That also reports its errors. */
-static int content_take(struct pipeline *p, content_file_fn fn, void *arg)
+static int content_finish(struct pipeline_path *p)
 {
-	struct content_item *i =
-		container_of(pipeline_take(p), struct content_item, item);
-	struct content *c = &i->content;
-	int rv = 0;
+	struct content *c =
+		&container_of(p, struct content_item, argument)->content;
+	const struct content_command *command = p->arg;
+	int rv = p->item.code;
+	/* A file may have been replaced while it waited for its turn.
+	 * content_open() also refuses other types of entries. */
+	const bool may_be_stale =
+		c->ahead ? rv == -ESTALE || rv == ERR_CHANGED : !rv;
 
-	if (i->item.code || !c->ahead) {
+	if (may_be_stale && (p->is_early || !S_ISREG(c->mode))) {
 		free(c->ahead);
-		rv = content_open(c, p->cli, i->path);
-		content_select(c, i->part);
+		rv = content_open(c, command->cli, p->path);
+		content_select(c, command->part);
+	} else if (rv && c->ahead) {
+		err_wrap(&command->cli->err, rv, "%s", p->path);
 	}
 	if (!rv)
-		rv = fn(arg, c);
+		rv = command->fn(command->arg, c);
 	free(c->ahead);
-	free(i->path);
-	free(i);
 	return rv;
 }
 
 int content_each(struct cli *cli, int argc, char **argv,
 		 struct content_part part, content_file_fn fn, void *arg)
 {
-	int added = 0, failed = 0, status = 0;
-	struct pipeline p;
+	struct content_command command = { cli, part, fn, arg };
+	const struct pipeline_paths how = {
+		.arg = &command,
+		.width = AHEAD_FILES,
+		.item_size = sizeof(struct content_item),
+		.begin = content_begin,
+		.finish = content_finish,
+	};
 
-	pipeline_init(&p, cli);
-	for (int taken = 0; taken < argc; taken++) {
-		/* Files go alone until one has been read, which connects to
-		 * the cluster. */
-		const size_t width = taken > failed ? AHEAD_FILES : 1;
-
-		while (!status && added < argc && p.n < width)
-			status =
-				content_add(&p, argv[added++], part, width > 1);
-		if (!p.n)
-			break;
-		if (content_take(&p, fn, arg)) {
-			cli_failed_at(cli, argv[taken]);
-			failed++;
-		}
-	}
-	if (status)
-		return status;
-	return !failed ? CLI_DONE : failed < argc ? CLI_PARTLY : CLI_FAILED;
+	return pipeline_each_path(cli, argc, argv, &how);
 }
 
 int content_read_part(struct content *c, content_fn fn, void *arg)

@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import hashlib
 import os
+import re
 
 import acached
 import pytest
@@ -17,8 +18,9 @@ FILES = ["%s/f%03d" % (d, f) for d in DIRS for f in range(150)]
 @pytest.fixture
 def as_owner(cluster):
     """Runs a command as the user who owns a tree of FILES."""
+    for name in DIRS:
+        os.makedirs(cluster.storage + "/" + name)
     for name in FILES:
-        os.makedirs(os.path.dirname(cluster.storage + "/" + name), exist_ok=True)
         put(cluster.storage + "/" + name, b"")
     master = cluster.master_node("--set", "master.http=127.0.0.1:0")
     cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)
@@ -52,6 +54,30 @@ def test_recursive_changes_share_journal_entries(cluster, as_owner):
             shown = cluster.fs("ls", "-R", "/top").stdout
             assert shown.count(mode) == len(FILES) + len(DIRS)
     assert cluster.fs("ls", "/").stdout == ""
+
+
+def test_the_matches_of_a_wildcard_share_journal_entries(cluster, as_owner):
+    def entries():
+        now = as_owner.master.metrics("master")
+        return now["acached_journal_entries_total"]
+
+    paths = ["/" + name for name in FILES if "/d1/" in name]
+    for command, mode in (("chmod 600", "rw-------"),
+                          ("chmod g=u", "rw-rw----"), ("rm -f", None)):
+        before = entries()
+        told = as_owner(*command.split(), "/top/d1/*").stdout
+        assert entries() - before < len(paths) / 2, command
+        assert re.findall(r"/top/\S+", told) == paths
+        shown = cluster.fs("ls", "/top/d1").stdout
+        assert shown.count(mode) == len(paths) if mode else not shown
+
+
+def test_dependent_arguments_keep_their_order(cluster, as_owner):
+    cluster.fs("chmod", "-R", "000", "/top")
+    as_owner("chmod", "u+rwx", "/top", "/top/d0", "/top/d0/deep",
+             "/top/d0/deep/f000")
+    as_owner("chmod", "o=g,g=u", "/top/d1", *["/top/d0/deep/f000"] * 2)
+    assert "rwxrwxrwx" in cluster.fs("ls", "/top/d0/deep/f000").stdout
 
 
 @pytest.mark.parametrize("command", ["chmod -R u+rwx",

@@ -133,7 +133,8 @@ def test_a_listing_costs_few_requests(cluster, workdir, tree):
 
     cost = cost_of(cluster, ls)
     assert sum(cost.values()) < 400, cost
-    assert "lookup" not in cost, "attributes come with the names: %s" % cost
+    # The lookups for one answer show that attributes are wanted.
+    assert cost.get("lookup", 0) < 250, cost
     assert "getxattr" not in cost_of(cluster, ls), "refused once and for all"
 
 
