@@ -154,8 +154,10 @@ static int content_finish(struct pipeline_path *p)
 	 * content_open() also refuses other types of entries. */
 	const bool may_be_stale =
 		c->ahead ? rv == -ESTALE || rv == ERR_CHANGED : !rv;
+	/* Its time may have passed while the output was blocked. */
+	const bool is_late = p->is_early && rv == -ETIMEDOUT;
 
-	if (may_be_stale && (p->is_early || !S_ISREG(c->mode))) {
+	if (is_late || (may_be_stale && (p->is_early || !S_ISREG(c->mode)))) {
 		free(c->ahead);
 		rv = content_open(c, command->cli, p->path);
 		content_select(c, command->part);
