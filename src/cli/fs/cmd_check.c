@@ -25,14 +25,24 @@ static const char *const kinds[] = {
 struct check {
 	struct cli *cli;
 	bool repair, is_file;
-	bool left_out;  /* a directory could not be compared */
-	uint64_t found; /* differences */
+	bool left_out;         /* a directory could not be compared */
+	uint64_t found;        /* differences */
+	struct list unprinted; /* struct findings */
+};
+
+/* A reply that waits for its turn, so that the output has a fixed order. */
+struct findings {
+	struct list link;
+	uint64_t left_out;
+	size_t n;
+	struct difference at[];
 };
 
 /* A directory or file that is being compared. */
 struct check_entry {
 	struct tree_entry tree;
-	bool is_argument, differs;
+	bool is_argument;
+	struct findings *findings; /* once its call has succeeded */
 };
 
 static void print_difference(struct check *c, const char *in,
@@ -64,15 +74,37 @@ static void on_checked(struct pipeline_item *item, const void *reply)
 		container_of(item, struct check_entry, tree.item);
 	const struct check_reply *r = reply;
 	struct check *c = e->tree.visit->arg;
-	size_t i;
+	struct findings *f =
+		mem_alloc(sizeof(*f) + r->differences.n * sizeof(*f->at));
 
-	e->differs = r->differences.n > 0;
-	for (i = 0; i < r->differences.n; i++)
-		print_difference(c, e->tree.path, &r->differences.at[i]);
-	if (r->left_out && !c->cli->json)
-		fprintf(c->cli->out, "%s: %llu more\n", TEXT_PATH(e->tree.path),
-			(unsigned long long)r->left_out);
-	c->found += r->left_out;
+	for (; f->n < r->differences.n; f->n++) {
+		struct difference *d = &f->at[f->n];
+
+		*d = r->differences.at[f->n];
+		d->name.ptr = mem_strn(d->name.ptr, d->name.len);
+	}
+	f->left_out = r->left_out;
+	list_push_back(&c->unprinted, &f->link);
+	e->findings = f;
+}
+
+static void findings_free(struct findings *f)
+{
+	for (size_t i = 0; i < f->n; i++)
+		free((void *)(uintptr_t)f->at[i].name.ptr);
+	list_remove(&f->link);
+	free(f);
+}
+
+static void findings_print(struct check *c, const char *path,
+			   const struct findings *f)
+{
+	for (size_t i = 0; i < f->n; i++)
+		print_difference(c, path, &f->at[i]);
+	if (f->left_out && !c->cli->json)
+		fprintf(c->cli->out, "%s: %llu more\n", TEXT_PATH(path),
+			(unsigned long long)f->left_out);
+	c->found += f->left_out;
 }
 
 static int on_nothing(void *arg ATTR_UNUSED, const struct dirent *e ATTR_UNUSED)
@@ -109,10 +141,14 @@ static int check_end(struct tree_entry *tree)
 	struct check *c = tree->visit->arg;
 	int rv = tree->item.code;
 
-	tree->id =
-		0; /* List the path that was compared, even after a rename. */
-	if (!rv && e->differs && c->repair)
-		rv = refresh(c, tree->path);
+	/* List the path that was compared, even after a rename. */
+	tree->id = 0;
+	if (!rv) {
+		findings_print(c, tree->path, e->findings);
+		if (e->findings->n && c->repair)
+			rv = refresh(c, tree->path);
+		findings_free(e->findings);
+	}
 	if (!rv)
 		return c->is_file ? 0 : TREE_DESCEND;
 	return e->is_argument ? rv : check_failed(tree->visit, tree->path, rv);
@@ -158,9 +194,13 @@ static int check_tree(struct check *c, const char *path)
 
 	if (rv)
 		return rv;
+	list_init(&c->unprinted);
 	rv = tree_run_one(&top.tree, check_begin);
 	if (rv == TREE_DESCEND)
 		rv = tree_visit(&visit, path);
+	while (!list_empty(&c->unprinted)) /* after an error */
+		findings_free(list_entry(list_pop_front(&c->unprinted),
+					 struct findings, link));
 	c->left_out = rv == CLI_PARTLY;
 	if (c->left_out || check_is_reported(c, rv))
 		rv = 0;

@@ -148,3 +148,21 @@ def test_several_directories_are_compared_at_once(cluster, bucket, proxy):
     p = run_when_held(cluster, proxy, 4, "checkConsistency", "/b")
     assert (p.returncode, p.stdout.splitlines()[1:]) == \
         (1, ["/b/d07/new  (new)"])
+
+
+def test_differences_are_printed_in_a_fixed_order(cluster, bucket, proxy):
+    for name in "abcd":
+        bucket.put(name + "/f", b"x")
+    cluster.fs("ls", "-R", "/b")
+    for name in "abcd":
+        bucket.put(name + "/new", b"x")
+    proxy.inject({"fault": "stall", "kind": "list", "key": "prefix=a"})
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        result = pool.submit(cluster.fs, "checkConsistency", "/b", check=False)
+        try:
+            acached.wait_for("the first listing", proxy.held)
+            cluster.fs("checkConsistency", "/b/d", check=False)
+        finally:
+            proxy.clear()
+    assert result.result().stdout.splitlines()[1:] == \
+        ["/b/%s/new  (new)" % name for name in "abcd"]
