@@ -25,6 +25,7 @@
 #define DOWN_MS   3000  /* the longest downtime after a crash */
 #define ID_STEP   100   /* added to a slot's id for each new disk */
 #define SETTLE_MS 1000
+#define FROZEN_MS 2500 /* enough for an election and for some changes */
 
 /* ---- clients ---- */
 
@@ -285,6 +286,23 @@ static void agree(struct masters_sim *sim)
 	}
 }
 
+static void start_clients(struct masters_sim *sim)
+{
+	for (unsigned i = 0; i < N_WRITERS; i++)
+		mount_client_go(&sim->writers[i]);
+}
+
+/* Under random faults, the quorum is seldom whole for long enough to replace a
+ * leader behind its back.  So each seed ends with that. */
+static void depose_leader(struct masters_sim *sim)
+{
+	start_clients(sim);
+	step(sim, STEP_MS);
+	masters_freeze_leader(sim, FROZEN_MS);
+	step(sim, SETTLE_MS);
+	agree(sim);
+}
+
 /* ---- from beginning to end ---- */
 
 static void start(struct masters_sim *sim)
@@ -356,13 +374,13 @@ void masters_run(uint64_t seed)
 	sim->n = seed % 3 == 0 ? 5 : 3;
 	sim->checkpoint_bytes = seed % 2 ? 4096 : 0;
 	start(sim);
-	for (i = 0; i < N_WRITERS; i++)
-		mount_client_go(&sim->writers[i]);
+	start_clients(sim);
 	for (i = 0; i < STEPS; i++) {
 		step(sim, random_below(2 * STEP_MS));
 		masters_faults(sim);
 	}
 	agree(sim);
+	depose_leader(sim);
 	records_check(sim);
 	describe(sim);
 	stop(sim);

@@ -119,6 +119,10 @@ void slot_pause(struct masters_sim *sim, unsigned i, bool paused);
 
 /* May inject a random fault.  Called periodically. */
 void masters_faults(struct masters_sim *sim);
+/* Pauses the leader and two clients for `ms`, as if their host were frozen.
+ * They resume cut off from the other masters, so only the leader's lease
+ * prevents stale replies.  All masters must be running. */
+void masters_freeze_leader(struct masters_sim *sim, uint64_t ms);
 /* Ends all faults. */
 void masters_repair(struct masters_sim *sim);
 

@@ -173,6 +173,31 @@ void masters_faults(struct masters_sim *sim)
 	}
 }
 
+void masters_freeze_leader(struct masters_sim *sim, uint64_t ms)
+{
+	const unsigned old = masters_leader(sim);
+	struct loop *const frozen[] = { sim->slots[old].master.loop,
+					sim->writers[0].loop,
+					sim->writers[1].loop };
+
+	log_fault(sim, "frozen with two clients", old);
+	for (size_t k = 0; k < ARRAY_SIZE(frozen); k++) {
+		for (unsigned i = 0; i < sim->n; i++) {
+			struct loop *other = sim->slots[i].master.loop;
+
+			if (i == old)
+				continue;
+			sim_net_part(sim->net, frozen[k], other, true);
+			/* Held bytes would arrive once their sender closes. */
+			sim_net_cut(sim->net, frozen[k], other);
+		}
+		sim_stop(frozen[k]);
+	}
+	sim_run(sim->near, ms);
+	for (size_t k = 0; k < ARRAY_SIZE(frozen); k++)
+		sim_continue(frozen[k]);
+}
+
 void masters_repair(struct masters_sim *sim)
 {
 	const struct sim_net_faults fair = { .min_ms = 1, .max_ms = 1 };
