@@ -346,8 +346,7 @@ struct client_load {
 struct client_operation client_load(const struct client_load *l);
 
 /* Like client_load(), for a long list (wire/path_list.h): struct
- * submit_list_reply.  `l` has no paths.  Fails with -EOPNOTSUPP if the masters
- * cannot take such a list. */
+ * submit_list_reply.  `l` has no paths. */
 struct client_operation client_load_list(const struct client_load *l,
 					 struct list_size size);
 /* Sends the parts of that list, in order from 0.  The reply is empty. */

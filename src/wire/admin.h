@@ -19,7 +19,7 @@
  *
  * `workers` includes lost workers that have never registered with this leader.
  * Their `last_heartbeat_ms` is 0.  `verdict` is "healthy", "degraded" or
- * "down", and is empty if the leader runs release 0.2.0.
+ * "down".
  */
 #define REPORT_REQUEST(F) F(bool, all) F(bool, brief)
 #define REPORT_REPLY(F)                \

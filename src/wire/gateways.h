@@ -46,9 +46,8 @@
  * from the numeric address `client` to a gateway on `host`, which runs next to
  * `worker` (0 for none).  `address` in the reply is the HOST:PORT of another
  * gateway, or empty if the client should not be redirected.  Only a gateway
- * with the same value of `https` is chosen.  The reply repeats that field,
- * which a master of release 0.2.0 ignores.  If the caller `trusts_names`, no
- * gateway that needs proof is chosen.
+ * with the same value of `https` is chosen.  The reply repeats that field.
+ * If the caller `trusts_names`, no gateway that needs proof is chosen.
  */
 #define CHOOSE_FACE_REQUEST(F) \
 	F(u64, id)             \

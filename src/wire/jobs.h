@@ -75,9 +75,6 @@
  * The call submit_list is submit_job for a long list of paths
  * (wire/path_list.h), which the caller then sends with add_job_paths.  `list`
  * declares its size.
- *
- * A long list needs the journal format of release 0.3.0.  If the upgrade is not
- * finalized, the call fails with -EOPNOTSUPP.
  */
 #define LIST_SIZE(F)         F(u32, parts) F(u32, paths)
 #define SUBMIT_LIST_REPLY(F) F(u64, id)

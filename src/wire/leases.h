@@ -49,7 +49,6 @@
  * directories in `leased`, with one enum lease_cover each in `covers`.
  * `reported` marks the last batch.  After `tell_held`, the request also carries
  * all leases as a struct lease_set in `held`, unless one batch is enough.
- * Release 0.2.0 knows only `tell_held` and `held`.
  *
  * The client offers up to LEASE_BATCH leases back in `unused`, among them those
  * of `recalled` that it does not need.  The leader ends each with a change,

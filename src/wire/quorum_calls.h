@@ -12,8 +12,7 @@
  * which listens at `address`, to the master `to`.  The piece starts at `offset`
  * in the message `number`.  `records` is the highest journal record type that
  * the sender can apply; a record type is not used until all masters support it.
- * `addresses` lists all addresses of the sender, separated by commas; release
- * 0.2.0 leaves it empty, here and in the calls below.
+ * `addresses` lists all addresses of the sender, separated by commas.
  *
  * `follows` in the reply is the term in which the receiver follows the sender,
  * or 0 if it does not.  Fails with -ENXIO if the receiver is not `to`, and with
@@ -113,7 +112,7 @@
  * the leader knows, or if some masters run an `older` release or have been
  * `silent` since the leader started; the reply lists their addresses.
  *
- * Release 0.3.0 has only `finalize` and `finalized`, which refer to its format.
+ * `finalize` is ignored.  `finalized` refers to the format of release 0.3.0.
  */
 #define UPGRADE_REQUEST(F) F(bool, finalize) F(u32, format)
 #define UPGRADE_REPLY(F)     \

@@ -62,10 +62,7 @@
  * is given it (security/token.h).  `masters` are the addresses in it, as a
  * comma-separated list; the request may override them.
  *
- * Errors:
- * - -EDQUOT: there are already TOKENS_MAX tokens.
- * - -EOPNOTSUPP: a master is too old.
- * - ERR_NOT_FINALIZED: `writable` and `gateway` need FORMAT_0_4.
+ * Fails with -EDQUOT if there are already TOKENS_MAX tokens.
  */
 #define CREATE_TOKEN_REQUEST(F)  \
 	F(origin, origin)        \

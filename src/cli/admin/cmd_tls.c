@@ -67,10 +67,8 @@ int cmd_tls(struct cli *cli, int argc, char **argv)
 	else if (strcmp(word, "allow-old") == 0)
 		c.action = TLS_ALLOW_OLD;
 	else if (strcmp(word, "status") != 0)
-		return cli_misuse(
-			cli,
-			"expected status, require or allow-old, not \"%s\"",
-			word);
+		return cli_misuse(cli, "expected status or require, not \"%s\"",
+				  word);
 	if (cli_flag(cli, 'f') && c.action != TLS_REQUIRE)
 		return cli_misuse(cli, "--force can only be used with require");
 	if (c.action == TLS_ALLOW_OLD) {

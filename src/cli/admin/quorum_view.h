@@ -15,7 +15,7 @@ struct quorum_member {
 struct quorum_view {
 	uint64_t self, leader, term;
 	uint8_t cluster[16];       /* zeros if that master does not know it */
-	char *address, *addresses; /* of `self`; "" from release 0.2.0 */
+	char *address, *addresses; /* of `self` */
 	struct quorum_member *members;
 	size_t n;
 	json_t *json; /* of the members */

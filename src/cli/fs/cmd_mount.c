@@ -248,8 +248,7 @@ static int mount_or_replace(struct cli *cli, uint64_t ms,
  * A missing bucket and a rejected certificate also give -EIO, so they are
  * recognized by their messages.  These come from the drivers
  * (ufs/s3/s3_error.c, ufs/gcs/gcs_json.c, ufs/azure/azure_error.c) and from
- * libcurl.  Masters of release 0.2.0 send these exact words, so never remove
- * one.
+ * libcurl.
  */
 static bool is_away(int code, const struct err *err)
 {

@@ -4,8 +4,7 @@
  * Running jobs share two limits: their number, and the memory of their long
  * lists.  Of each, a client may hold only as much as remains free.  So one
  * client gets at most half, and something is always left for the next.  Only
- * ordinary jobs that are submitted with the cluster key may take every slot, as
- * in release 0.2.0, whose command splits a list into that many.
+ * ordinary jobs that are submitted with the cluster key may take every slot.
  *
  * A client is a join token, a user, or a host from which the cluster key is
  * used.  The journal does not record hosts, so after a failover those jobs

@@ -91,7 +91,7 @@ bool sessions_has_lease(const struct sessions *t, uint64_t session,
 bool sessions_dir_is_leased(const struct sessions *t, uint64_t dir);
 /* Asks the holders to give back their leases on the directory, which takes up
  * to a few seconds.  A client declines if it has used the directory in the last
- * 5 s or has a file open in it, and so does every client of release 0.2.0. */
+ * 5 s or has a file open in it. */
 void sessions_recall(struct sessions *t, uint64_t dir);
 
 /* Asks each mountpoint that has not answered census `number` which directories

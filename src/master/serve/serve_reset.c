@@ -115,7 +115,7 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 		rpc_reply(call, &(struct reset_reply){ .done = true });
 		return;
 	}
-	/* The journal of an older release must stay open to that release. */
+	/* There is nothing to reset without scratch files. */
 	if (r.reset.step == RESET_SCRATCH &&
 	    !scratch_is_enabled(journal_namespace(t->o.journal))) {
 		rpc_reply(call, &(struct reset_reply){ .done = true });

@@ -47,8 +47,8 @@ static bool migration_has_new_majority(const struct master *m)
 	return 2 * upgraded > voters;
 }
 
-/* Finds a member that reports a release before 0.9.0, and prefers a voter.  One
- * that has fallen silent counts only if there is no majority without it. */
+/* Finds a voter that reports a release before 0.9.0, and prefers a running one.
+ * One that has fallen silent counts only if there is no majority without it. */
 static bool migration_find_old_member(const struct master *m,
 				      struct journal_member *out)
 {
@@ -61,11 +61,11 @@ static bool migration_find_old_member(const struct master *m,
 		const bool is_silent =
 			peers_silent_ms(m->peers, member.id) > SILENT_MS;
 
-		if (member.self || !records ||
+		if (member.self || !member.votes || !records ||
 		    records >= JOURNAL_finalize_0_9 ||
 		    (is_silent && has_majority))
 			continue;
-		if (!found || (member.votes && !is_silent))
+		if (!found || !is_silent)
 			*out = member;
 		found = true;
 	}
@@ -94,8 +94,7 @@ static void migration_refuse(struct master *m, const struct journal_member *old)
 			 g->refusal.msg);
 	g->transfer =
 		(struct journal_transfer){ old->id, migration_on_transfer };
-	if (old->votes &&
-	    journal_transfer_leadership(m->journal, &g->transfer) == 0)
+	if (journal_transfer_leadership(m->journal, &g->transfer) == 0)
 		log_info("transferring leadership", "member=%016llx", old->id);
 	migration_retry_later(m);
 }

@@ -11,7 +11,7 @@
  *
  * A master of a release before 0.9.0 would stop at the first record.  While one
  * is running, the leader does not serve, and hands over to that master.  A
- * silent master does not hold up the migration.
+ * master that is silent or has no vote does not hold up the migration.
  */
 #pragma once
 

@@ -77,7 +77,7 @@ void activity_add(struct activity *a, const struct activity_sample *sample)
 	const bool continues = s && sample->time_ms >= s->time_ms &&
 			       sample->time_ms - s->time_ms <= SILENCE_MS;
 
-	if (!sample->counters.n) /* a worker of release 0.2.0 or older */
+	if (!sample->counters.n)
 		return;
 	if (!s) {
 		s = mem_alloc(sizeof(*s));

@@ -215,7 +215,8 @@ check_PROGRAMS += %D%/test_quorum_upgrade
 check_PROGRAMS += %D%/test_migration
 %C%_test_migration_SOURCES = %D%/test_migration.c $(QUORUM_FIXTURE)
 %C%_test_migration_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=peers_records \
-	-Wl,--wrap=format_step_record -Wl,--wrap=migration_begin
+	-Wl,--wrap=format_step_record -Wl,--wrap=migration_begin \
+	-Wl,--wrap=journal_member
 %C%_test_migration_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_quorum_forgetting
 %C%_test_quorum_forgetting_SOURCES = %D%/test_quorum_forgetting.c $(QUORUM_FIXTURE)

@@ -17,11 +17,13 @@ __typeof__(peers_records) __real_peers_records, __wrap_peers_records;
 __typeof__(format_step_record) __real_format_step_record,
 	__wrap_format_step_record;
 __typeof__(migration_begin) __real_migration_begin, __wrap_migration_begin;
+__typeof__(journal_member) __real_journal_member, __wrap_journal_member;
 
 #define INTERRUPTED_MS UINT64_C(1700000000123)
 
 static bool is_old[MASTERS];  /* It runs release 0.5.0. */
 static bool creates_old;      /* The cluster is being created. */
+static bool old_is_joining;   /* Old masters have no vote. */
 static struct leftovers *job; /* of the next leader, or NULL */
 static char *job_dir;
 static uint32_t saved_at_step; /* the saved format when the step was made */
@@ -32,6 +34,15 @@ uint32_t __wrap_peers_records(const struct peers *p, raft_id id)
 
 	return records && !creates_old && is_old[id - 1] ? JOURNAL_reset
 							 : records;
+}
+
+bool __wrap_journal_member(const struct journal *j, unsigned i,
+			   struct journal_member *out)
+{
+	if (!__real_journal_member(j, i, out))
+		return false;
+	out->votes &= !(old_is_joining && is_old[out->id - 1]);
+	return true;
 }
 
 struct journal_record __wrap_format_step_record(const struct format_step *step,
@@ -63,6 +74,7 @@ static int setup_old(void **state)
 {
 	for (unsigned i = 0; i < MASTERS; i++)
 		is_old[i] = true;
+	old_is_joining = false;
 	job = NULL;
 	job_dir = NULL;
 	creates_old = true;
@@ -191,6 +203,19 @@ static void an_old_master_blocks_it_only_while_it_runs(void **state ATTR_UNUSED)
 	assert_migrated();
 }
 
+static void an_old_master_without_a_vote_does_not_block_it(
+	void **state ATTR_UNUSED)
+{
+	start(2);
+	start_new(0);
+	sim_run(f.loop, 2 * ELECT_MS);
+	start_new(1);
+	elect_upgraded_master();
+	old_is_joining = true;
+	sim_run(f.loop, ELECT_MS);
+	assert_int_equal(format_of(0), FORMAT_0_9);
+}
+
 static void the_old_format_is_saved_first(void **state ATTR_UNUSED)
 {
 	static struct leftovers *kept; /* It lives as long as the process. */
@@ -242,5 +267,6 @@ TEST_MAIN(MIGRATION(the_first_leader_migrates_before_it_serves),
 	  MIGRATION(another_leader_continues_after_a_crash),
 	  MIGRATION(an_upgraded_master_hands_over_to_an_old_majority),
 	  MIGRATION(an_old_master_blocks_it_only_while_it_runs),
+	  MIGRATION(an_old_master_without_a_vote_does_not_block_it),
 	  MIGRATION(the_old_format_is_saved_first),
 	  MIGRATION(nothing_is_migrated_if_it_cannot_be_saved))

@@ -431,8 +431,9 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 	const struct run_hints hints = {
 		.workers = m->o.launcher->nodes,
 		.interrupted_ms = m->plan.interrupted_ms,
-		/* Such a slot stays open to a release that would overwrite
-		 * the shared files, and so damage those of other jobs. */
+		/* A slot of 0.4.0 stays open to releases that would overwrite
+		 * the shared files, and so damage those of other jobs.  Those
+		 * of 0.5.0 to 0.7.0 are closed to them only below. */
 		.shares_files = m->slots.kind != DISK_NETWORK &&
 				(!m->resumes ||
 				 m->slots.own.version >= SLOT_VERSION_0_8),
