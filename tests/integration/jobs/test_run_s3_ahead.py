@@ -88,6 +88,8 @@ def test_listed_objects_are_fetched_once_and_ahead(s3, start):
 @pytest.mark.parametrize("order", ["stride", "two prefixes", "folders",
                                    "threads", "ranges", "view", "options"])
 def test_other_orders_are_followed(s3, start, order):
+    # On a busy machine, a run may begin only after 16 files of each thread.
+    n = 200 if order == "threads" else 60
     if order == "folders":
         keys = [k for i in range(20) for k in fill(s3, "d/%02d/" % i, 6)]
     elif order == "two prefixes":
@@ -95,7 +97,7 @@ def test_other_orders_are_followed(s3, start, order):
                                   fill(s3, "d/labels/", 60)) for k in pair]
     else:
         keys = fill(s3, "d/", 480)[::4] if order == "stride" else fill(
-            s3, "d/", 120)
+            s3, "d/", n + 60)
     view = ("--ufs", "s3://bucket/d", "data")
     options = {"view": view,
                "options": (*view, "--option=acached.reads-per-second=9999")}
@@ -103,15 +105,15 @@ def test_other_orders_are_followed(s3, start, order):
         listing(job, "d/")
         if order == "threads":
             with ThreadPoolExecutor(8) as pool:
-                list(pool.map(lambda key: read(job, s3, [key]), keys[:60]))
+                list(pool.map(lambda key: read(job, s3, [key]), keys[:n]))
         elif order == "ranges":
-            for key in keys[:60]:
+            for key in keys[:n]:
                 for part in "bytes=0-999", "bytes=1000-":
                     job.read("bucket", key, Range=part)
         else:
-            read(job, s3, keys[:60])
-        await_guesses(s3, keys[60:80])
-        read(job, s3, keys[60:])
+            read(job, s3, keys[:n])
+        await_guesses(s3, keys[n:n + 20])
+        read(job, s3, keys[n:])
     assert asked(s3) == collections.Counter(keys)
 
 

@@ -370,6 +370,42 @@ static void threads_may_take_files_in_turn(void **state ATTR_UNUSED)
 	}
 }
 
+/* Each thread of a pool takes the next file, and waits for a CPU before it
+ * opens that.  One wait in eight is long. */
+static void read_in_pool(unsigned threads, uint64_t first, unsigned count)
+{
+	unsigned taken[64], next = 0;
+	uint64_t due[64] = { 0 };
+
+	for (unsigned i = 0; i < threads; i++) {
+		taken[i] = next++;
+		due[i] = draw(100);
+	}
+	for (unsigned n = 0; n < count; n++) {
+		unsigned t = 0;
+
+		for (unsigned i = 1; i < threads; i++)
+			t = due[i] < due[t] ? i : t;
+		read_whole(THREAD + t, first + taken[t]);
+		taken[t] = next++;
+		due[t] += taken[t] >= count ? UINT32_MAX
+					    : 20 + draw(draw(8) ? 40 : 300);
+	}
+}
+
+/* Early probes can fail, and each thread then needs a longer streak. */
+static void a_busy_thread_pool_is_soon_followed(void **state ATTR_UNUSED)
+{
+	for (unsigned i = 0; i < 200; i++) {
+		const unsigned threads = 4U << i % 5;
+
+		start_over();
+		w.seed = i;
+		read_in_pool(threads, add(ROOT, "%04u.jpg", 1000, KIB), 1000);
+		expect(UINT64_C(16) * threads, 0);
+	}
+}
+
 static void two_trees_in_step_both_gain(void **state ATTR_UNUSED)
 {
 	const uint64_t trees = add(ROOT, "tree%u", 2, 0);
@@ -608,6 +644,7 @@ TEST_MAIN(TEST_WITH(files_in_order_are_guessed_from_the_third_on),
 	  TEST_WITH(a_run_stays_below_the_folder_that_it_has_crossed),
 	  TEST_WITH(the_workers_of_a_loader_share_a_run),
 	  TEST_WITH(threads_may_take_files_in_turn),
+	  TEST_WITH(a_busy_thread_pool_is_soon_followed),
 	  TEST_WITH(two_trees_in_step_both_gain),
 	  TEST_WITH(unlike_files_are_left_out),
 	  TEST_WITH(cached_files_are_not_requested),

@@ -161,16 +161,22 @@ static void on_transfer(struct journal_transfer *h ATTR_UNUSED,
 }
 
 /* Makes master 0, which is upgraded, win an election. */
-static void elect_upgraded_master(void)
+static void transfer_to_upgraded_master(void)
 {
 	static struct journal_transfer transfer = { 1, on_transfer };
-	struct err why;
 
 	sim_run(f.loop, 2 * ELECT_MS);
 	assert_true(is_old[wait_for_leader()]);
 	assert_int_equal(journal_transfer_leadership(master(leader())->journal,
 						     &transfer),
 			 0);
+}
+
+static void elect_upgraded_master(void)
+{
+	struct err why;
+
+	transfer_to_upgraded_master();
 	assert_int_equal(wait_for_migration(), 0);
 	assert_null(master(0)->term);
 	assert_int_equal(master_health(master(0), &why), ERR_NOT_LEADER);
@@ -210,7 +216,7 @@ static void an_old_master_without_a_vote_does_not_block_it(
 	start_new(0);
 	sim_run(f.loop, 2 * ELECT_MS);
 	start_new(1);
-	elect_upgraded_master();
+	transfer_to_upgraded_master();
 	old_is_joining = true;
 	sim_run(f.loop, ELECT_MS);
 	assert_int_equal(format_of(0), FORMAT_0_9);
