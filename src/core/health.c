@@ -48,6 +48,10 @@ static const struct fault_kind {
 				   "master",
 				   "is catching up and cannot vote yet",
 				   "are catching up and cannot vote yet" },
+	[FAULT_LEADER_UNFIT] = { "leader_unfit",
+				 "check its host, and run `acached admin "
+				 "doctor`; `acached admin quorum transfer "
+				 "MASTER` chooses another leader" },
 	[FAULT_JOURNAL_FULL] = { "journal_full",
 				 "free space on the disks of the masters' "
 				 "state directories" },
@@ -73,9 +77,9 @@ static const struct fault_kind {
 				       "are live, but the leader cannot "
 				       "connect to them" },
 	[FAULT_CACHE_DIR_FAILED] = { "cache_dir_failed",
-				     "find the directory with `acached admin "
-				     "logs -t worker:ID`, and free or replace "
-				     "its disk",
+				     "find the cause with `acached admin logs "
+				     "-t worker:ID`, and free or replace the "
+				     "disk",
 				     "worker",
 				     "has a cache directory that is full or "
 				     "out of service",
@@ -88,8 +92,10 @@ static const struct fault_kind {
 				   "worker", "cannot use a storage",
 				   "cannot use a storage" },
 	[FAULT_PIN_EVICTED] = { "pin_evicted",
-				"pin less with `acached fs unpin PATH`, remove "
-				"pinned files, or add cache space",
+				"run `acached fs pin PATH` again to keep only "
+				"a part, pin less with `acached fs unpin "
+				"PATH`, remove pinned files, or add cache "
+				"space",
 				"pin",
 				"has lost cached files to writes that had no "
 				"other space",
@@ -274,6 +280,9 @@ static void health_assess_masters(const struct health_facts *facts,
 		if (finding_count(&out->faults[FAULT_CREDENTIAL_EXPIRED]))
 			finding_append(&out->faults[FAULT_CREDENTIAL_EXPIRED],
 				       "%s", facts->expired[i]);
+	if (facts->leader_unfit)
+		finding_set(&out->faults[FAULT_LEADER_UNFIT],
+			    facts->leader_unfit);
 	if (facts->journal_full)
 		finding_set(&out->faults[FAULT_JOURNAL_FULL],
 			    "the journal refuses changes because the masters' "
@@ -286,6 +295,34 @@ static void health_assess_masters(const struct health_facts *facts,
 		finding_set(&out->faults[FAULT_NAMESPACE_FULL],
 			    "the namespace has reached its memory limit, and "
 			    "no entry can be forgotten");
+}
+
+static bool health_worker_has_failed_dir(const struct health_worker *w)
+{
+	return w->live && !w->decommissioned &&
+	       (w->dir_failed || w->no_capacity);
+}
+
+/* Appends the directories of the workers that the finished sentence names. */
+static void health_name_failed_dirs(const struct health_facts *facts,
+				    struct health_finding *f)
+{
+	const char *separator = ": ";
+	unsigned named = 0;
+
+	for (size_t i = 0; i < facts->n_workers && named < HEALTH_NAMED; i++) {
+		const struct health_worker *w = &facts->workers[i];
+
+		if (!health_worker_has_failed_dir(w))
+			continue;
+		named++;
+		if (!w->failed_dirs || !w->failed_dirs[0])
+			continue;
+		finding_append(f, "%s%s", separator, w->failed_dirs);
+		if (f->count > 1)
+			finding_append(f, " on worker %" PRIu32, w->id);
+		separator = "; ";
+	}
 }
 
 static void health_assess_workers(const struct health_facts *facts,
@@ -308,8 +345,7 @@ static void health_assess_workers(const struct health_facts *facts,
 					   w);
 		if (health_worker_is_lost(w))
 			finding_add_worker(&out->faults[FAULT_WORKER_LOST], w);
-		else if (w->live && !w->decommissioned &&
-			 (w->dir_failed || w->no_capacity))
+		else if (health_worker_has_failed_dir(w))
 			finding_add_worker(&out->faults[FAULT_CACHE_DIR_FAILED],
 					   w);
 	}
@@ -427,6 +463,9 @@ void health_assess(const struct health_facts *facts, struct health_result *out)
 		out->verdict = HEALTH_DEGRADED;
 	}
 	health_add_causes(facts, out);
+	if (out->faults[FAULT_CACHE_DIR_FAILED].count)
+		health_name_failed_dirs(facts,
+					&out->faults[FAULT_CACHE_DIR_FAILED]);
 	if (no_leader->count || out->faults[FAULT_NO_WORKER].count)
 		out->verdict = HEALTH_DOWN;
 }

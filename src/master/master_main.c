@@ -15,6 +15,7 @@
 #include "launch/run_hints.h"
 #include "launch/signals.h"
 #include "master/events/events.h"
+#include "master/health/fitness.h"
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
 #include "master/journal/raft_disk.h"
@@ -755,6 +756,7 @@ static void start(struct process *p)
 		.audit = p->audit,
 		.owner = p,
 		.wall_ms = wall_ms,
+		.thread_use = fitness_thread_use,
 		.ready = on_ready,
 		.has_tree = on_tree,
 		.has_space = has_space,
@@ -765,6 +767,8 @@ static void start(struct process *p)
 
 	run_hints_read(p->env->state_dir, &hints);
 	o.most_workers = hints.workers;
+	o.syncs_new_mounts =
+		!hints.workers && !getenv("ACACHED_TEST_NO_AUTO_SYNC");
 	o.storage.is_job = hints.workers != 0;
 	if (hints.workers)
 		o.leftovers =

@@ -99,9 +99,9 @@ struct entry {
 	bool is_new;        /* Its first pages may still wait for the index. */
 	bool is_ours;       /* This process has created the file (sharing.c). */
 	bool is_damaged;
-	bool pinned, never; /* as struct store_rules has them */
-	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
-	uint8_t role;       /* enum store_role */
+	bool pinned, partial, kept, never; /* as in struct store_rules */
+	uint8_t purpose; /* enum store_purpose; STORE_FOR_READ once used */
+	uint8_t role;    /* enum store_role */
 	uint8_t tiers;
 	atomic_uchar opened; /* a stamp of residency.c */
 	atomic_uchar check;  /* enum check_state; it changes under the mutex */
@@ -121,6 +121,7 @@ struct entry {
 struct quota_group {
 	uint64_t id, quota;
 	uint64_t used;   /* bytes on disk */
+	uint64_t kept;   /* of them, by partial pins */
 	uint64_t lacked; /* the bytes of the last fill, if it was over the share
 			  */
 	struct evictor *evictor;
@@ -217,6 +218,7 @@ struct dir {
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
 	struct disk_streams streams;
 	struct chore *reaper, *checker, *measurer, *saver;
+	uint64_t checked_ms; /* see check_disk(); only the measurer uses it */
 	struct mover *mover; /* of what comes up to it, and goes down from */
 
 	/* Protected by store->mutex. */
@@ -226,6 +228,8 @@ struct dir {
 	 * files pinned to this tier that lie in others. */
 	struct list first_to_go, to_come;
 	uint64_t first_to_go_bytes;
+	struct list kept; /* evict nodes of STORE_EVICTS_LAST, oldest first */
+	uint64_t kept_bytes, kept_files;
 	uint64_t evicted_ms;  /* when space was last made by eviction */
 	struct map origins;   /* by a hash of their place */
 	struct buffer copied; /* ids, the latest last: see copied.c */
@@ -306,7 +310,7 @@ struct store {
 	uint64_t idle_ms;
 	uint64_t min_free;
 	unsigned min_free_percent;
-	bool shares_disk;
+	bool shares_disk, checks_disks;
 	int pool; /* its descriptor, or -1 */
 	/* Serialize the changes to each shared file.  They are held over I/O,
 	 * and are taken before `mutex`. */
@@ -449,6 +453,7 @@ void dir_reap(struct dir *d, struct list *gone);
  * loop may use such a chore. */
 void dir_start_chore(struct chore *c, task_work_fn work);
 uint64_t dir_used_locked(const struct dir *d);
+bool dir_is_out_of_service(const struct dir *d);
 /* A disk that was full or read-only takes writes again. */
 void dir_resume_fills(struct dir *d);
 /* Its disk fails at the start already. */
@@ -510,7 +515,8 @@ struct tier_space space_of_locked(const struct dir *d);
 struct space space_excess_locked(const struct dir *d);
 /* Evicts files, or recalls their grants, for up to `need`.  Does disk I/O. */
 void space_evict(struct dir *d, struct space need);
-/* Frees `need` on behalf of `n`, or unconditionally if `n` is NULL.  Returns 0,
+/* Frees `need` on behalf of `n`.  If `n` is NULL, it does so unconditionally,
+ * and falls back on the files that partial pins keep.  Returns 0,
  * ERR_NOT_ADMITTED, -ENOSPC if the victims are in use or granted, or -EAGAIN if
  * they are about to be released or removed.  Victims are put on `gone`, and
  * must be removed before the space is used.  The ids of grants to recall are
@@ -547,8 +553,9 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 			       uint64_t over, const struct evict_need *n,
 			       struct space need, struct list *gone,
 			       struct buffer *ask);
-/* Returns what holds the largest part of a full directory. */
-enum store_refusal space_refusal_locked(const struct dir *d);
+/* Returns what holds the largest part of a full directory.  Partial pins count
+ * as pins, except against a file that has one (`is_partial`). */
+enum store_refusal space_refusal_locked(const struct dir *d, bool is_partial);
 void space_recall_grants(struct store *s, struct buffer *ask);
 /* Updates d->max_entries and d->entry_limit from the file system's free inodes,
  * which other programs use too.  Returns whether creating a file may fail for
@@ -597,11 +604,16 @@ bool rules_change_locked(struct entry *e, const struct store_rules *rules);
 void rules_charge_locked(struct entry *e, uint64_t more);
 static inline bool rules_any(const struct entry *e)
 {
-	return e->pinned || e->never || e->member || e->max_replicas;
+	return e->pinned || e->partial || e->never || e->member ||
+	       e->max_replicas;
 }
 /* NULL: it has no quota. */
 struct quota_group *rules_group_locked(struct store *s,
 				       const struct store_rules *rules);
+/* Returns this worker's share of the quota, in bytes. */
+uint64_t rules_share_locked(const struct store *s, const struct quota_group *g);
+/* Has a partial pin keep a listed file, or stop keeping it. */
+void rules_set_kept_locked(struct entry *e, bool kept);
 /* Bytes that the group would have over its share with `more`. */
 uint64_t rules_over_locked(const struct store *s, const struct quota_group *g,
 			   uint64_t more);
@@ -610,6 +622,23 @@ bool rules_is_held_by_pin(const struct entry *e);
 /* Such a file is about to be evicted. */
 void rules_note_evicted_pin_locked(const struct entry *e);
 void rules_close(struct store *s);
+
+/* kept.c: `g` may be NULL. */
+/* Whether partial pins may keep `more` further bytes in `d`. */
+bool kept_has_room_locked(const struct dir *d, const struct quota_group *g,
+			  uint64_t more);
+/* The same for one more file of `bytes`, which also takes an inode. */
+bool kept_admits_locked(const struct dir *d, const struct quota_group *g,
+			uint64_t bytes);
+/* Whether a file is kept whole or not at all. */
+bool kept_is_whole_locked(const struct dir *d, const struct quota_group *g,
+			  uint64_t size);
+/* Whether a partial pin is to keep the file, whether or not it does now. */
+bool kept_is_due_locked(const struct entry *e);
+/* Counts `more` bytes, which wrap around to subtract, for a kept file. */
+void kept_charge_locked(const struct entry *e, uint64_t more);
+/* Stops keeping the newest file of `d`, which must have one. */
+void kept_release_locked(struct dir *d);
 
 /* use.c */
 #define USE_AGE_MAX ((uint64_t)UINT32_MAX) /* ms that are saved: 49 days */
@@ -669,6 +698,9 @@ void tail_open(struct dir *d);
 struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
 				struct list *gone);
 void tail_remove(struct entry *tail, struct list *gone);
+/* The work of store_drop_range(), on a disk thread. */
+int tail_drop_range(struct store *s, uint64_t file, uint64_t from,
+		    uint64_t end);
 
 /* residency.c: for any thread that uses the entry. */
 enum residency { RESIDENT, NOT_RESIDENT, RESIDENCY_UNKNOWN };
@@ -779,6 +811,8 @@ void check_bad(struct entry *e, uint64_t offset);
 /* A read at `offset` has failed with `code`: unless that is a shortage of ours,
  * the file is damaged, or the disk is done for. */
 void check_failed(struct entry *e, int code, uint64_t offset);
+/* Calls dir_failed() if the disk fails reads, is gone or is read-only. */
+void check_disk(struct dir *d);
 /* All that is present has been compared. */
 void check_passed_locked(struct entry *e);
 /* Compares the pages from *page on, which it moves, until `budget` bytes were

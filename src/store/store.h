@@ -81,6 +81,8 @@ struct store_options {
 	/* Bytes for the tables of drafts (drafts.h); 0: an eighth of what the
 	 * process may use. */
 	uint64_t draft_memory;
+	/* store_measure_disks() also checks that each disk still works. */
+	bool checks_disks;
 	/* Called on any thread when a directory goes out of service. */
 	void (*failed)(void *owner, const char *dir, const struct err *err);
 	void *owner;
@@ -109,6 +111,9 @@ struct store_rules {
 	/* Whatever can go goes for it.  Only a draft with `evicts_pins` evicts
 	 * it. */
 	bool pinned;
+	/* Its pin did not fit, and keeps only some files (eviction/kept.c). */
+	bool partial;
+	bool kept; /* It is one of those.  Only the store sets this. */
 	/* It is not written, and goes before all others if it is here.  It
 	 * then has no pin and no quota. */
 	bool never;
@@ -249,7 +254,9 @@ bool store_note_read(struct store *s, uint64_t file, uint64_t offset,
 /* A program still has the file open or mapped, and its reads are invisible.
  * Repeat this several times within store_idle_ms(). */
 bool store_note_still_open(struct store *s, uint64_t file);
-/* A load wants the file, so it no longer yields as a preloaded one does. */
+/* The present time, as `load` of a fill needs it.  It is never 0. */
+uint64_t store_now_ms(const struct store *s);
+/* A load wants the file, so it does not yield to the load's other files. */
 void store_note_load(struct store *s, uint64_t file);
 /* `req` describes the file as for a fill, with the range that was read. */
 void store_note_use(struct store *s, const struct store_req *req);
@@ -327,6 +334,7 @@ enum store_eviction {
 	STORE_EVICTS_FIRST,
 	/* For a stale version that is still being read: do not evict it. */
 	STORE_EVICTS_NEVER,
+	STORE_EVICTS_LAST, /* for the store only: a partial pin keeps it */
 };
 void store_set_eviction(struct store *s, uint64_t file,
 			enum store_eviction eviction);
@@ -356,6 +364,14 @@ uint64_t store_drop(struct store *s, uint64_t file);
  * granted, or -EBUSY while it is in use. */
 void store_drop_range(struct store *s, struct store_req *req,
 		      store_done_fn done);
+
+/* Forgets the `req->len` blocks of a file whose indexes, of type uint32_t, are
+ * in `req->buf`.  Unlike store_drop_range(), it also works on a file that is
+ * granted or in use, by copying the other blocks.  The result is 0, -ENOENT,
+ * -EOPNOTSUPP if jobs share the disk, or an error after which a retry may
+ * succeed, such as -ENOSPC if there is no room for the copy. */
+void store_drop_blocks(struct store *s, struct store_req *req,
+		       store_done_fn done);
 
 struct store_file_state {
 	uint64_t size, present; /* bytes */
@@ -388,6 +404,7 @@ struct store_totals {
 	uint64_t withheld; /* of the capacity, to keep disk space free */
 	uint64_t files, granted;
 	uint64_t pinned;             /* bytes on disk */
+	uint64_t kept;               /* likewise, by partial pins */
 	uint64_t roles[STORE_ROLES]; /* files */
 	uint64_t replica_bytes;      /* of the local replicas */
 	uint64_t evictions, evicted_bytes, not_admitted;
@@ -405,6 +422,9 @@ struct store_totals {
 };
 
 void store_totals(struct store *s, struct store_totals *out);
+/* Writes the paths of the directories that `dirs_failed` and `dirs_starved`
+ * count, with commas between them.  A longer list is cut off. */
+void store_name_failed_dirs(struct store *s, char *out, size_t size);
 
 /*
  * The scrubber: reads all that is there from the disks, as fast as it may and

@@ -205,6 +205,14 @@ class Site:
         return "".join(line for line in lines
                        if line.startswith(("health:", "reason:")))
 
+    def leader(self):
+        def find():
+            return [node for m in self.ask("quorum")["masters"]
+                    for node in self.masters if m["role"] == "leader"
+                    and m["address"].startswith(node.name + ":")]
+
+        return acached.wait_for("a master leads", find, every=0.5)[0]
+
     def worker_id(self, node):
         found, = (str(w["id"]) for w in self.ask("report")["workers"]
                   if w["host"] == node.name and w["live"])

@@ -5,12 +5,16 @@ runs while no job does.  A *fault* is a context manager, which yields a pattern
 for the message that names it, and then repairs it.
 """
 
+import concurrent.futures
 import contextlib
+import re
 import signal
 
 import acached
+import life_job
 from life_site import MASTER_PORT, STATE, TEAMS, WORKER_PORT
 from life_teams import SETS, SHARDS
+from quorum import keeps_pausing
 
 PROCEDURES, CHANGES, FAULTS = [], [], []
 # These end processes, and so would hide a leak.
@@ -139,6 +143,9 @@ def results_are_uploaded_again(life):
 def the_masters_are_restored_from_a_backup(life):
     first, *others = life.site.masters
     first.sh("rm -f /backup/*; acached admin backup /backup")
+    keys = life.teams.below(life.data_set)
+    life.teams.upload(keys[0])
+    life.teams.delete(keys[-1])
     for node in life.site.masters:
         node.kill_tree()
         node.wipe()
@@ -254,6 +261,51 @@ def nodes_cannot_connect_to_the_storage(life):
         yield "cannot use a storage|requests fail at the storage"
 
 
+def expect_handover(site, leader):
+    """An earlier handover in the last ten minutes prevents this one."""
+    acached.wait_for("the leader hands over, or has to wait", lambda: (
+        site.leader() is not leader or
+        re.search("once in ten minutes|handovers have stopped", site.health())),
+        90, 1)
+
+
+@step(FAULTS)
+def the_leader_cannot_connect_to_the_storage(life):
+    site, node = life.site, life.site.leader()
+    with closed_port(life, [node], "output", site.storage.proxy.port):
+        node.sh("timeout 3 acached fs ls -f /data", check=False)
+        yield "cannot use the storage|requests fail at the storage"
+        expect_handover(site, node)
+
+
+@step(FAULTS)
+def the_leader_keeps_pausing(life):
+    node = life.site.leader()
+    with keeps_pausing(node):
+        yield "keeps pausing|not (respond|answer|receive)"
+        expect_handover(life.site, node)
+
+
+@step(FAULTS, restarts=True)
+def a_mounted_directory_vanishes(life):
+    site = life.site
+    for node in site.masters:
+        node.sh("mkdir -p /srv/local; touch /srv/local/file")
+    site.fs("mount", "/local", "file:///srv/local")
+    for node in site.masters:
+        node.sh("mv /srv/local /srv/away")
+        node.stop()
+        node.start()
+    assert site.fs("ls", "-f", "/local", check=False).returncode
+    acached.wait_for("health names the directory",
+                     lambda: "/srv/local" in site.health(), 30, 0.5)
+    yield "requests fail at the storage"
+    for node in site.masters:
+        node.sh("mv /srv/away /srv/local")
+    assert "/local/file" in site.fs("ls", "-f", "/local").stdout
+    site.fs("unmount", "/local")
+
+
 @step(FAULTS)
 def the_storage_is_overloaded(life):
     life.site.storage.proxy.inject({"fault": "status", "kind": "any",
@@ -292,7 +344,48 @@ def cache_disks_are_full(life):
         yield "cache director(y that is|ies that are) full"
 
 
+@step(FAULTS, restarts=True)
+def a_cache_disk_vanishes(life):
+    node = life.one(life.site.workers)
+    node.sh("python3 -c 'import fcntl, os; "  # EXT4_IOC_SHUTDOWN
+            'fcntl.ioctl(os.open("/disk1", 0), 0x8004587d, bytes(4))\'')
+    acached.wait_for("health names the disk",
+                     lambda: "/disk1/acached" in life.site.health(), 30, 0.5)
+    yield "out of service: /disk1/acached"
+    node.kill_tree()
+    node.sh("umount /disk1; mount -o loop /disk /disk1")
+    node.start()
+
+
+@step(FAULTS, restarts=True)
+def masters_and_workers_end_under_an_open_file(life):
+    key = life.teams.below(life.data_set)[0]
+    path = life.one(life.site.clients).path("/mnt/data/" + key)
+    nodes = life.site.masters + life.site.workers
+    with open(path, "rb") as f:
+        for node in nodes:
+            node.kill_tree()
+        reading = concurrent.futures.ThreadPoolExecutor(1).submit(
+            life_job.read_open, f)
+        yield "no master (leads|answers)"
+        concurrent.futures.wait([reading], 33)  # A worker gets only 30 s.
+        for node in life.site.masters:
+            node.start()
+        for node in life.site.workers:
+            node.start("--set=worker.listen=0.0.0.0:%d" % (WORKER_PORT + 100))
+        assert reading.result(120) in life.teams.versions[key]
+    for node in life.site.workers:
+        node.stop()
+        node.start()
+
+
 @step(FAULTS)
 def the_disks_of_masters_are_full(life):
     with full_disks(life.some(life.site.masters)):
         yield "disks are full|cannot keep up"
+
+
+# The short life of CI leaves these out.
+SLOW = {a_cache_disk_vanishes, masters_and_workers_end_under_an_open_file,
+        the_leader_cannot_connect_to_the_storage, the_leader_keeps_pausing,
+        a_mounted_directory_vanishes}

@@ -6,9 +6,7 @@
 #include "fuse/read/passthrough.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/fuse.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -169,14 +167,32 @@ static enum metric back_by(struct passthrough *p,
  * open with EIO if the cache's file system refuses them. */
 static bool grant_allows_direct(const struct client_grant *g)
 {
-	char path[32];
-	int fd;
+	const int fd = client_grant_open_direct(g);
 
-	snprintf(path, sizeof(path), "/proc/self/fd/%d", g->fd);
-	fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
 	if (fd >= 0)
 		close(fd);
 	return fd >= 0;
+}
+
+/* With other opens, the first page may well be on its way from the disk. */
+static bool grant_seems_to_fail(const struct client_grant *g,
+				const struct backing *others)
+{
+	return client_grant_is_unreadable(g) ||
+	       (g->was_backing && !others->id &&
+		client_grant_may_have_failed(g));
+}
+
+struct client_grant *passthrough_get_suspect(const struct passthrough *p,
+					     uint64_t id)
+{
+	struct client_grant *g = map_get(&p->held, id);
+
+	if (!g || (client_grant_is_trusted(p->client, g) &&
+		   !client_grant_is_unreadable(g) &&
+		   !client_grant_may_have_failed(g)))
+		return NULL;
+	return client_grant_ref(g);
 }
 
 /* Whether this open uses passthrough.  On entry *b is the backing file of the
@@ -194,7 +210,7 @@ static bool passes(struct passthrough *p, fuse_req_t req,
 		  : client_grant_get(p->client, a->id);
 	if (!session_has_passthrough(req))
 		outcome = METRIC_passthrough_no_kernel;
-	else if (!g)
+	else if (!g || grant_seems_to_fail(g, b))
 		outcome = METRIC_passthrough_not_local;
 	else if (p->backing == BACKING_FORBIDDEN && !b->id)
 		outcome = METRIC_passthrough_no_privilege;
@@ -205,6 +221,7 @@ static bool passes(struct passthrough *p, fuse_req_t req,
 	metric_add(outcome, 1);
 	if (outcome == METRIC_passthrough_used) {
 		metric_add(METRIC_passthrough_bytes, a->length);
+		g->was_backing = true;
 		g = map_put(&p->held, o->node, g);
 	}
 	if (g)

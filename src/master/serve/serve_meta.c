@@ -14,6 +14,7 @@
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/rename_log.h"
+#include "core/namespace/tree/restored.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
 #include "runtime/report/metrics.h"
@@ -159,7 +160,7 @@ static bool may_lease(struct term *t, uint64_t session, uint64_t dir)
 uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
 		  enum lease_cover cover)
 {
-	return may_lease(t, session, dir)
+	return may_lease(t, session, dir) && !restored_has(tree(t), dir)
 		       ? sessions_lease(&t->sessions, session, dir, cover)
 		       : 0;
 }
@@ -167,7 +168,8 @@ uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
 uint64_t lease_on_entry(struct term *t, uint64_t session,
 			const struct inode_view *v)
 {
-	return may_lease(t, session, v->parent)
+	return may_lease(t, session, v->parent) &&
+			       !freshness_is_unchecked(&t->loader, v)
 		       ? sessions_lease_entry(&t->sessions, session, v)
 		       : 0;
 }
@@ -181,6 +183,18 @@ bool serve_is_deferred(struct term *t, uint64_t dir, const uint64_t *visitor,
 	return forgetter_defers(
 		&t->forgetter, dir,
 		(struct deferred_call){ handler, t, call, req });
+}
+
+/* Like syncer_use().  Only mountpoints with -o dataset have no session, and
+ * those want no changes. */
+static bool use_waits(struct term *t, const struct rpc_call *call,
+		      uint64_t session, uint64_t dir,
+		      const struct inode_view *entry)
+{
+	const uint32_t role = rpc_call_peer(call)->role;
+
+	return (session || (role != RPC_FUSE && role != RPC_WORKER)) &&
+	       syncer_use(&t->syncer, dir, entry);
 }
 
 /* lookup */
@@ -202,7 +216,10 @@ static size_t names_behind(struct term *t, const struct lookup_request *req,
 	char version[VERSION_MAX];
 	size_t n = 0;
 
-	if (req->next && freshness_listing_is_overdue(&t->loader, v->parent))
+	if (req->next &&
+	    (restored_has(tree(t), v->parent) ||
+	     freshness_listing_is_overdue(&t->loader, v->parent) ||
+	     (req->session && syncer_use(&t->syncer, v->parent, NULL))))
 		return 0;
 	for (size_t i = 0; i < most_next(req->next); i++) {
 		if (namespace_next(tree(t), v->parent, at.id, &at))
@@ -365,10 +382,11 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 	    serve_is_deferred(t, dir.id, &req->session, serve_lookup, call,
 			      req))
 		return;
-	if (rv == 0 && freshness_is_stale(&t->loader, &v)) {
+	if (rv == 0 && (freshness_is_stale(&t->loader, &v) ||
+			use_waits(t, call, req->session, req->parent, &v))) {
 		op = lookup_op(t, call, req);
-		freshness_revalidate(&t->loader, &v, &op->revalidation,
-				     on_lookup_revalidated);
+		syncer_revalidate(&t->syncer, &v, &op->revalidation,
+				  on_lookup_revalidated);
 		return;
 	}
 	if (rv == 0) {
@@ -408,6 +426,8 @@ struct stat_op {
 static size_t uri_of(const struct term *t, const struct inode_view *v,
 		     const struct mount_view *mount, char uri[2 * PATH_BYTES])
 {
+	const bool has_slash =
+		mount->uri.len && mount->uri.ptr[mount->uri.len - 1] == '/';
 	char below[PATH_BYTES];
 	int n;
 
@@ -415,7 +435,7 @@ static size_t uri_of(const struct term *t, const struct inode_view *v,
 	    namespace_ufs_path(tree(t), v->id, below, sizeof(below)) < 0)
 		return 0;
 	n = snprintf(uri, 2 * PATH_BYTES, "%.*s%s%s", (int)mount->uri.len,
-		     mount->uri.ptr, below[0] ? "/" : "", below);
+		     mount->uri.ptr, below[0] && !has_slash ? "/" : "", below);
 	return n < 2 * PATH_BYTES ? (size_t)n : 0;
 }
 
@@ -520,8 +540,9 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	int rv = req->refresh ? -EAGAIN
 			      : resolve_known(&t->loader, req->path.ptr,
 					      req->path.len, &v);
-	const bool old =
-		rv == 0 && !req->known && freshness_is_stale(&t->loader, &v);
+	const bool old = rv == 0 && !req->known &&
+			 (freshness_is_stale(&t->loader, &v) ||
+			  use_waits(t, call, 0, v.parent, &v));
 	struct object_place at;
 
 	if (req->known && (rv == -EAGAIN || rv == -ENOENT) &&
@@ -543,8 +564,8 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	op->call = call;
 	op->req = req;
 	if (old) {
-		freshness_revalidate(&t->loader, &v, &op->revalidation,
-				     on_stat_revalidated);
+		syncer_revalidate(&t->syncer, &v, &op->revalidation,
+				  on_stat_revalidated);
 		return;
 	}
 	if (req->refresh)
@@ -762,14 +783,17 @@ static bool may_list_at_once(struct term *t, const struct inode_view *dir)
 }
 
 /* A session fetches known entries to answer later lookups from its cache. */
-static bool list_is_stale(struct term *t, const struct list_request *req,
+static bool list_is_stale(struct term *t, const struct rpc_call *call,
+			  const struct list_request *req,
 			  const struct inode_view *dir)
 {
 	if (req->known)
 		return req->session &&
-		       freshness_listing_is_overdue(&t->loader, dir->id);
+		       (freshness_listing_is_overdue(&t->loader, dir->id) ||
+			syncer_use(&t->syncer, dir->id, NULL));
 	return !req->refresh && !req->after &&
-	       freshness_listing_is_stale(&t->loader, dir);
+	       (freshness_listing_is_stale(&t->loader, dir) ||
+		use_waits(t, call, req->session, dir->id, NULL));
 }
 
 /* `op`, or NULL if there is none yet. */
@@ -788,7 +812,7 @@ static void list_dir(struct term *t, struct rpc_call *call,
 		speculation_note_use(&t->loader, dir->id, USED_BY_LISTING);
 	if (!S_ISDIR(dir->mode)) {
 		rpc_fail_err(call, -ENOTDIR, NULL);
-	} else if (known && list_is_stale(t, req, dir)) {
+	} else if (known && list_is_stale(t, call, req, dir)) {
 		syncer_note_stale(&t->syncer, dir);
 		if (!op)
 			op = list_op(t, call, req);

@@ -8,6 +8,8 @@
 #include "master/journal/checkpoint.h"
 #include "master/metadata/storage.h"
 
+struct thread_use;
+
 struct master_options {
 	struct loop *loop;
 	struct storage_env storage; /* its `loop` is set by master_start() */
@@ -35,7 +37,9 @@ struct master_options {
 	const char *raft_dir; /* to dump entries no longer in memory; or NULL */
 	uint8_t uuid[16];
 	uint64_t block_size; /* of a new cluster */
-	bool newest_format;  /* see struct journal_options */
+	/* New mounts default to acached.sync.interval=auto. */
+	bool syncs_new_mounts;
+	bool newest_format; /* see struct journal_options */
 
 	/* The start command mounts this URI at / (root_wait.h); or NULL. */
 	const char *root_uri;
@@ -65,6 +69,8 @@ struct master_options {
 
 	void *owner; /* passed to the callbacks */
 	uint64_t (*wall_ms)(void *owner);
+	/* Measures the loop's thread.  NULL: pauses are not measured. */
+	struct thread_use (*thread_use)(void);
 	bool (*has_space)(void *owner); /* see struct journal_options */
 	/* Called once: with 0 when this master leads or follows a leader, with
 	 * an error if it never will.  If it `joins`, it must also vote. */

@@ -62,7 +62,7 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 	metric_set(METRIC_cache_capacity, t->capacity);
 	metric_set(METRIC_cache_withheld, t->withheld);
 	metric_set(METRIC_cache_used, t->used);
-	metric_set(METRIC_cache_pinned, t->pinned);
+	metric_set(METRIC_cache_pinned, t->pinned + t->kept);
 	metric_set(METRIC_local_replicas, t->roles[STORE_LOCAL_REPLICA]);
 	metric_set(METRIC_local_replica_bytes, t->replica_bytes);
 	metric_add(METRIC_damaged_files, t->corrupt - hb->damaged);
@@ -146,6 +146,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
 	struct named_number numbers[6];
+	char failed_dirs[256];
 	uint64_t pins[STORE_EVICTED_PINS];
 	struct storage_fault faults[STORAGE_FAULTS_MAX];
 	struct throttled_mount throttled[STORAGE_FAULTS_MAX];
@@ -168,6 +169,8 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.used = t.used;
 	req.tiers = tiers_infos(&t, tiers);
 	req.numbers = heartbeat_numbers(hb, &t, numbers);
+	store_name_failed_dirs(hb->store, failed_dirs, sizeof(failed_dirs));
+	req.failed_dirs = str_of(failed_dirs);
 	req.life = hb->life;
 	req.pool = hb->env->pool;
 	req.leaving = hb->leaving;

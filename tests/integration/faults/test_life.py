@@ -163,7 +163,7 @@ def test_a_short_life(site):
     life.take(steps.a_client_cannot_connect_to_the_workers)
     assert life.named
     for _ in range(5):
-        life.take(life.draw())
+        life.take(life.draw(without=steps.SLOW))
 
 
 @pytest.mark.failover
@@ -188,10 +188,19 @@ def test_closed_ports_are_named(site):
     life.check()
 
 
+@pytest.mark.full
+@pytest.mark.failover
+@pytest.mark.timeout(600)
+def test_a_disk_fails_and_workers_move(site):
+    life = Life(site, 1)
+    life.take(steps.a_cache_disk_vanishes)
+    life.take(steps.masters_and_workers_end_under_an_open_file)
+
+
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 @pytest.mark.failover
-@pytest.mark.parametrize("seed", seeds("1-30"))
+@pytest.mark.parametrize("seed", seeds("1-%d" % len(ALL_STEPS)))
 def test_a_life(site, seed):
     """The first step goes through the list, so that the seeds cover it."""
     life = Life(site, seed)

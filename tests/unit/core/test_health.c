@@ -67,6 +67,8 @@ static void make_healthy(size_t n_workers)
 	R(a_master_differs, masters[0].diverged = true, DEGRADED,              \
 	  "master_diverged: master 0000000000000001 (node1:7000) has a "       \
 	  "namespace that differs from the majority's\n")                      \
+	R(the_leader_is_unfit, facts.leader_unfit = "the leader pauses",       \
+	  DEGRADED, "leader_unfit: the leader pauses\n")                       \
 	R(the_journal_is_full, facts.journal_full = true, DEGRADED,            \
 	  "journal_full: the journal refuses changes because the masters' "    \
 	  "disks are full\n")                                                  \
@@ -114,6 +116,11 @@ static void make_healthy(size_t n_workers)
 	R(a_cache_disk_has_failed, workers[0].dir_failed = true, DEGRADED,     \
 	  "cache_dir_failed: worker 1 (gpu, gpu:7001) has a cache directory "  \
 	  "that is full or out of service\n")                                  \
+	R(a_failed_disk_is_named,                                              \
+	  (workers[0].dir_failed = true, workers[0].failed_dirs = "/ssd1"),    \
+	  DEGRADED,                                                            \
+	  "cache_dir_failed: worker 1 (gpu, gpu:7001) has a cache directory "  \
+	  "that is full or out of service: /ssd1\n")                           \
 	R(the_only_cache_disk_has_failed,                                      \
 	  (facts.n_workers = 1, workers[0].no_capacity = true), DOWN,          \
 	  "no_worker: no live worker has a usable cache directory\n"           \
