@@ -218,7 +218,9 @@ struct dir {
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
 	struct disk_streams streams;
 	struct chore *reaper, *checker, *measurer, *saver;
-	uint64_t checked_ms; /* see check_disk(); only the measurer uses it */
+	/* The last check_disk(), and the first of a row that could not read, or
+	 * 0.  Only the measurer uses them. */
+	uint64_t checked_ms, unreadable_ms;
 	struct mover *mover; /* of what comes up to it, and goes down from */
 
 	/* Protected by store->mutex. */
@@ -458,7 +460,10 @@ bool dir_is_out_of_service(const struct dir *d);
 void dir_resume_fills(struct dir *d);
 /* Its disk fails at the start already. */
 void dir_lost(struct dir *d, const struct err *err);
-/* The disk has failed with `code`: out of service. */
+/* Whether the host lacks descriptors or memory, which is no fault of a disk. */
+bool dir_is_shortage(int code);
+/* The disk has failed with `code`: out of service, unless that is a shortage.
+ */
 void dir_failed(struct dir *d, int code, const char *doing);
 
 /* free_space.c */

@@ -507,7 +507,7 @@ static void end(struct fill *f, int rv)
 	dir_put_locked(e, &gone);
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
-	if (rv && rv != -EMFILE && rv != -ENFILE && !is_neighbours_fault(s, rv))
+	if (rv && !is_neighbours_fault(s, rv))
 		dir_failed(d, rv, "write");
 	index_flush(d);
 }

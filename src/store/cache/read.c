@@ -57,7 +57,7 @@ void store_unuse(struct entry *e, bool at_once)
  * are no more. */
 static ssize_t failed(struct entry *e, int code, uint64_t offset)
 {
-	if (code == -EMFILE || code == -ENFILE || code == -ENOMEM)
+	if (dir_is_shortage(code))
 		return code;
 	check_failed(e, code, offset);
 	return -ENOENT;

@@ -269,6 +269,11 @@ static enum service left_after(int code)
 		       : OUT_OF_SERVICE;
 }
 
+bool dir_is_shortage(int code)
+{
+	return code == -EMFILE || code == -ENFILE || code == -ENOMEM;
+}
+
 bool dir_is_out_of_service(const struct dir *d)
 {
 	bool is_out;
@@ -324,6 +329,8 @@ void dir_failed(struct dir *d, int code, const char *doing)
 	struct list gone;
 	struct entry *e;
 
+	if (dir_is_shortage(code))
+		return;
 	free_space_note_error(d, code);
 	/* Files go for others, there. */
 	if (code == -ENOSPC && space_lacks_inodes(d))

@@ -102,21 +102,15 @@ static void give_up(struct move *m)
 		dir_failed(d, rv, "remove");
 }
 
-static bool is_shortage(int code)
-{
-	return code == -EMFILE || code == -ENFILE || code == -ENOMEM;
-}
-
 static int open_files(struct move *m)
 {
 	m->from_fd = entry_open_file(m->from, O_RDONLY);
 	if (m->from_fd < 0) {
-		if (!is_shortage(m->from_fd))
-			check_failed(m->from, m->from_fd, 0);
+		check_failed(m->from, m->from_fd, 0);
 		return m->from_fd;
 	}
 	m->to_fd = entry_create_file(m->to, 0);
-	if (m->to_fd < 0 && !is_shortage(m->to_fd))
+	if (m->to_fd < 0)
 		dir_failed(m->dir, m->to_fd, "write");
 	return m->to_fd < 0 ? m->to_fd : 0;
 }

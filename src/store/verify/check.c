@@ -33,6 +33,10 @@
 /* Between two checks of a disk, at least.  Heartbeats start them. */
 #define CHECK_DISK_MS 500
 
+/* Unpersisted data is lost with its directory until the next start.  So a disk
+ * that has some may fail its checks for this long, as while it reconnects. */
+#define HICCUP_MS 5000
+
 void check_bad(struct entry *e, uint64_t offset)
 {
 	struct dir *d = e->dir;
@@ -65,7 +69,7 @@ void check_failed(struct entry *e, int code, uint64_t offset)
 	struct dir *d = e->dir;
 	unsigned n = 0;
 
-	if (code == -EMFILE || code == -ENFILE || code == -ENOMEM)
+	if (dir_is_shortage(code))
 		return;
 	if (code == -EIO) {
 		mutex_lock(&d->store->mutex);
@@ -222,6 +226,16 @@ static bool check_is_read_only(const struct dir *d)
 	return false;
 }
 
+static bool check_may_be_hiccup(const struct dir *d)
+{
+	bool has_drafts;
+
+	mutex_lock(&d->store->mutex);
+	has_drafts = d->draft_bytes > 0;
+	mutex_unlock(&d->store->mutex);
+	return has_drafts && d->checked_ms < d->unreadable_ms + HICCUP_MS;
+}
+
 void check_disk(struct dir *d)
 {
 	const uint64_t now_ms = use_now_ms(d->store);
@@ -235,9 +249,15 @@ void check_disk(struct dir *d)
 	n = check_read_start(d, "lock");
 	/* One bad sector must not cost the whole disk. */
 	if (check_is_disk_error(n) &&
-	    check_is_disk_error(check_read_start(d, "index")))
-		dir_failed(d, (int)n, "read");
-	else if (n == -ENOENT && fstat(d->fd, &st) == 0 && !st.st_nlink)
+	    check_is_disk_error(check_read_start(d, "index"))) {
+		if (!d->unreadable_ms)
+			d->unreadable_ms = now_ms;
+		if (!check_may_be_hiccup(d))
+			dir_failed(d, (int)n, "read");
+		return;
+	}
+	d->unreadable_ms = 0;
+	if (n == -ENOENT && fstat(d->fd, &st) == 0 && !st.st_nlink)
 		dir_failed(d, -ENOENT, "open");
 	else if (check_is_read_only(d))
 		dir_failed(d, -EROFS, "write");

@@ -34,7 +34,7 @@ check_PROGRAMS += %D%/test_use
 	-Wl,--wrap=write,--wrap=pwrite,--wrap=pread,--wrap=preadv2 \
 	-Wl,--wrap=ftruncate,--wrap=fstat \
 	-Wl,--wrap=fsync,--wrap=fdatasync,--wrap=syncfs
-%C%_test_faults_SOURCES = %D%/test_faults.c $(STORE_FIXTURE)
+%C%_test_faults_SOURCES = %D%/test_faults.c $(DRAFT_FIXTURE)
 %C%_test_faults_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
 # The plain names and those of large files: which one is called is libc's
 # affair.

@@ -1,6 +1,6 @@
 /* Disks that are full or fail: by wrapped system calls, on demand. */
 
-#include "store_fixture.h"
+#include "draft_fixture.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "lib/sim.h"
-#include "store/drafts/drafts.h"
 
 enum call { OPEN, WRITE, PWRITE, PREAD, TRUNCATE, N_CALLS };
 
@@ -326,6 +325,24 @@ static void shortages_and_timeouts_fail_no_check(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 0);
 }
 
+static void a_hiccup_loses_no_unpersisted_data(void **state ATTR_UNUSED)
+{
+	start_checking();
+	assert_int_equal(draft_put(1, 1, 1, 0, 100 * KIB, true), 0);
+	for (unsigned i = 0; i < 3; i++) {
+		fail_from_now(PREAD, 0, EIO);
+		for (unsigned s = 0; s < 4; s++)
+			heartbeat();
+		fault.on = false;
+		heartbeat();
+	}
+	assert_int_equal(f.failures, 0);
+	fail_from_now(PREAD, 0, EIO);
+	for (unsigned s = 0; s < 7; s++)
+		heartbeat();
+	assert_int_equal(f.failures, 1);
+}
+
 static void a_check_finds_a_read_only_disk(void **state ATTR_UNUSED)
 {
 	start_checking();
@@ -378,6 +395,29 @@ static void too_many_files_is_not_the_disks_fault(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 0);
 	assert_int_equal(read_all(1, 100 * KIB), 100 * KIB);
 	assert_int_equal(fill(2, 100 * KIB), 100 * KIB);
+}
+
+static void a_shortage_fails_no_disk(void **state ATTR_UNUSED)
+{
+	static const enum call calls[] = { OPEN, PWRITE, WRITE };
+	static const uint8_t cluster[16] = { 42 };
+
+	/* Another cluster needs a new index file. */
+	fail_from_now(OPEN, 0, EMFILE);
+	store_bind(f.store, cluster);
+	assert_int_equal(f.failures, 0);
+	for (unsigned i = 0; i < ARRAY_SIZE(calls); i++) {
+		fail_from_now(calls[i], 0, ENOMEM);
+		fill(10 + i, 100 * KIB);
+		fault.on = false;
+		assert_int_equal(f.failures, 0);
+		assert_int_equal(fill(1 + i, 100 * KIB), 100 * KIB);
+	}
+	store_crash();
+	f.cluster = cluster;
+	store_start();
+	for (unsigned i = 0; i < ARRAY_SIZE(calls); i++)
+		assert_int_equal(read_all(1 + i, 100 * KIB), 100 * KIB);
 }
 
 static void granted_files_of_a_failed_disk_can_be_let_go(
@@ -523,6 +563,8 @@ TEST_MAIN(FAULT_TEST(a_full_disk_caches_as_soon_as_it_has_room),
 	  FAULT_TEST(a_disk_that_cannot_read_goes_out),
 	  FAULT_TEST(an_unused_disk_fails_and_recalls_grants),
 	  FAULT_TEST(shortages_and_timeouts_fail_no_check),
+	  FAULT_TEST(a_hiccup_loses_no_unpersisted_data),
+	  FAULT_TEST(a_shortage_fails_no_disk),
 	  FAULT_TEST(a_check_finds_a_read_only_disk),
 	  FAULT_TEST(eio_at_the_start), FAULT_TEST(no_space_at_the_start),
 	  FAULT_TEST(too_many_files_is_not_the_disks_fault),
