@@ -15,6 +15,7 @@ import threading
 import pytest
 
 import acached
+import released
 from user_hosts import UserHosts, finish
 
 full = pytest.mark.full
@@ -182,7 +183,28 @@ def test_no_command_line_keeps_an_option(desk, bucket):
 def test_a_read_only_mount_is_refreshed_within_a_budget(desk):
     desk.mount("--read-only")
     assert "already shows" in desk.mount("--read-only", "--refresh=auto")
+    assert "other options" in desk.mount("--read-only", "--refresh=1m",
+                                         status=125)
     desk.unmount()
+
+
+@pytest.mark.parametrize("options", [(), ("-o", "dataset")], ids=str)
+def test_a_repeat_matches_a_mount_of_the_previous_release(desk, options):
+    def install(program):
+        (desk.dir / "bin/acached").unlink()
+        (desk.dir / "bin/acached").symlink_to(os.path.abspath(program))
+
+    old, why = released.program(released.PREVIOUS)
+    if not old:
+        pytest.skip(why)
+    programs = old, desk.cluster.program
+    for first, second in programs, programs[::-1]:
+        install(first)
+        desk.mount("--read-only", *options)
+        install(second)
+        assert "already shows" in desk.mount("--read-only", *options)
+        desk.unmount()
+        desk.await_end()
 
 
 def test_a_repeat_must_ask_for_the_same(desk):

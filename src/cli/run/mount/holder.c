@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
@@ -163,7 +164,9 @@ static bool holder_matches(const struct holder *h, const struct caller *c)
 {
 	return c->request.verb == HOLDER_MOUNT &&
 	       c->request.storage == h->mounted.storage &&
-	       c->request.options == h->mounted.options;
+	       c->request.options == h->mounted.options &&
+	       (c->request.refresh == HOLDER_REFRESH_UNKNOWN ||
+		c->request.refresh == h->mounted.refresh);
 }
 
 static bool holder_has_callers(const struct holder *h)
@@ -399,8 +402,9 @@ static void holder_on_keeper(struct holder *h)
 
 static void holder_on_caller(struct holder *h, struct caller *c)
 {
-	if (recv(c->fd, &c->request, sizeof(c->request), MSG_DONTWAIT) !=
-	    sizeof(c->request)) {
+	c->request.refresh = HOLDER_REFRESH_UNKNOWN;
+	if (recv(c->fd, &c->request, sizeof(c->request), MSG_DONTWAIT) <
+	    (ssize_t)offsetof(struct holder_request, refresh)) {
 		caller_close(c);
 		return;
 	}

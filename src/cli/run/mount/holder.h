@@ -29,10 +29,14 @@
 
 enum { HOLDER_MOUNT = 1, HOLDER_UNMOUNT };
 
+/* How a mount is refreshed.  Release 0.9.0 neither sends nor reads this. */
+enum { HOLDER_REFRESH_UNKNOWN, HOLDER_REFRESH_FIXED, HOLDER_REFRESH_RELAXED };
+
 /* The only packet of a caller. */
 struct holder_request {
 	uint64_t verb;
 	uint64_t storage, options, credentials; /* hashes, for HOLDER_MOUNT */
+	uint64_t refresh;
 };
 
 /* The first byte of a holder's packet.  If the connection ends without a

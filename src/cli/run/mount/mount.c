@@ -18,6 +18,7 @@
 #include "cli/run/storages.h"
 #include "cli/text.h"
 #include "launch/fuse_mount.h"
+#include "launch/job_s3.h"
 #include "launch/local_disk.h"
 #include "launch/process.h"
 #include "launch/run_hints.h"
@@ -112,6 +113,35 @@ static uint64_t mount_hash_words(const struct run_words *w)
 	return sum;
 }
 
+/* Whether the storage has the interval `auto`, or none. */
+static bool mount_refresh_is_relaxed(const struct run_words *options)
+{
+	const char *key = JOB_S3_INTERVAL_OPTION "=";
+
+	for (unsigned i = options->n; i-- > 0;)
+		if (strncmp(options->at[i], key, strlen(key)) == 0)
+			return strcmp(options->at[i] + strlen(key), "auto") ==
+			       0;
+	return !settings_has_option(options, JOB_S3_INTERVAL_OPTION);
+}
+
+/* The default was REFRESH in release 0.9.0.  A repeated command must still
+ * match a mount of that release, so `refresh` of the request has the
+ * difference. */
+static uint64_t mount_hash_storage_options(const struct run_words *options)
+{
+	struct run_words words = { 0 };
+	uint64_t hash;
+
+	for (unsigned i = 0; i < options->n; i++)
+		run_words_add(&words, "%s", options->at[i]);
+	if (mount_refresh_is_relaxed(options))
+		run_words_add(&words, JOB_S3_INTERVAL_OPTION "=" REFRESH);
+	hash = mount_hash_words(&words);
+	run_words_close(&words);
+	return hash;
+}
+
 /* Leaves out the options that matter only during the start. */
 static uint64_t mount_hash_options(const struct run_options *o)
 {
@@ -129,7 +159,8 @@ static uint64_t mount_hash_options(const struct run_options *o)
 		run_words_add(&words, "scratch");
 	run_words_add(&words, "cache-dir=%s", o->cache_dir ? o->cache_dir : "");
 	hash = mount_hash_words(&words) +
-	       mount_hash_words(o->settings->ufs_options) + o->persist_ms;
+	       mount_hash_storage_options(o->settings->ufs_options) +
+	       o->persist_ms;
 	run_words_close(&words);
 	free(all);
 	return hash;
@@ -142,6 +173,9 @@ static struct holder_request mount_request(const struct run_options *o)
 		.storage = settings_identity(o->storages->ufs,
 					     o->settings->ufs_options),
 		.options = mount_hash_options(o),
+		.refresh = mount_refresh_is_relaxed(o->settings->ufs_options)
+				   ? HOLDER_REFRESH_RELAXED
+				   : HOLDER_REFRESH_FIXED,
 	};
 
 	for (char **variable = environ; *variable; variable++)
