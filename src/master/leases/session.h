@@ -70,8 +70,7 @@ struct client_session {
 	size_t n_queued, queue_size;
 	uint64_t queued_from;
 
-	/* When it last offered a lease that stays for an open file, or 0. */
-	uint64_t kept_ms;
+	struct sync_kept kept;
 
 	bool may_share;          /* it is an unrestricted mountpoint */
 	struct change *outdated; /* for renew_reply.outdated */

@@ -226,8 +226,7 @@ static void grant(struct client_session *s, uint64_t dir,
 	if (add_lease(s, dir, cover) && s->scoped)
 		scoped_changes_leased(s->scoped, sessions_tree(s->t));
 	syncer_note_lease(s->t->o.syncer, dir, true);
-	if (syncer_has_parked(s->t->o.syncer, s->kept_ms))
-		syncer_wake(s->t->o.syncer);
+	syncer_wake(s->t->o.syncer, &s->kept);
 	cancel_ending(s, dir, ENDING_ALL);
 	if (cover >= COVER_NAMES)
 		cancel_ending(s, dir, ENDING_NAMES);
@@ -425,10 +424,9 @@ static void take_unused(struct client_session *s,
 		const uint64_t dir = req->unused.at[i];
 		const bool is_open = map_get(&in_use, dir);
 
-		syncer_note_offer(s->t->o.syncer, dir, is_open);
-		if (is_open)
-			s->kept_ms = loop_now_ms(s->t->o.loop);
-		else
+		syncer_note_offer(s->t->o.syncer, dir,
+				  is_open ? &s->kept : NULL);
+		if (!is_open)
 			dir_list_add(&s->returned, dir, LEASE_BATCH);
 	}
 	map_close(&in_use);

@@ -70,7 +70,7 @@ static void on_reply_due(struct timer *timer)
 		.all = needs_reset(s),
 		.tell_held = s->report == REPORT_NONE,
 		.late = syncer_is_late(o->syncer) ||
-			syncer_has_parked(o->syncer, s->kept_ms),
+			syncer_has_parked(o->syncer, &s->kept),
 		.report = s->report == REPORT_COMPLETE ? 0 : s->report_number,
 		.recalled = { recalled, 0 },
 		.census = session_census_due(s),

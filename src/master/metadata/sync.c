@@ -41,8 +41,18 @@ static struct sync_dir *sync_dir_new(struct sync_mount *m,
 
 void sync_dir_set_state(struct sync_dir *d, enum sync_dir_state state)
 {
-	d->m->s->parked -= d->state == DIR_PARKED;
-	d->m->s->parked += state == DIR_PARKED;
+	struct syncer *s = d->m->s;
+	struct sync_parked *group = &s->parked_in[d->m->id % SYNC_GROUPS];
+
+	if (d->state == DIR_PARKED) {
+		s->parked--;
+		group->dirs--;
+	}
+	if (state == DIR_PARKED) {
+		s->parked++;
+		if (!group->dirs++)
+			group->since_ms = d->recalled_ms;
+	}
 	d->state = state;
 	list_remove(&d->link);
 }

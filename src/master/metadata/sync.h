@@ -43,6 +43,19 @@ struct sync_numbers {
 	uint64_t late_ms;
 };
 
+/* Mounts are grouped by their ID modulo this, to bound struct sync_kept. */
+enum { SYNC_GROUPS = 64 };
+
+/* When a client last kept a lease for an open file in each group, or 0. */
+struct sync_kept {
+	uint64_t ms[SYNC_GROUPS];
+};
+
+struct sync_parked {
+	size_t dirs;
+	int64_t since_ms; /* the recall of the first one */
+};
+
 struct syncer {
 	struct loader *loader;
 	struct lease_holders holders;
@@ -55,7 +68,7 @@ struct syncer {
 	size_t running;          /* checks and sweeps */
 	size_t late; /* directories that may miss their deadline unnoticed */
 	size_t parked;
-	int64_t parked_ms; /* the recall of the first that is parked */
+	struct sync_parked parked_in[SYNC_GROUPS];
 };
 
 void syncer_init(struct syncer *s, struct loader *loader,
@@ -73,13 +86,13 @@ void syncer_close(struct syncer *s); /* stopped and idle */
 /* A client has the lease.  Without `is_use`, it has only reported an old one.
  */
 void syncer_note_lease(struct syncer *s, uint64_t dir, bool is_use);
-/* A client has offered the lease back, but keeps it if `is_open`. */
-void syncer_note_offer(struct syncer *s, uint64_t dir, bool is_open);
-/* Whether a client may hold a parked directory (sync_polls.c).  Its last offer
- * with `is_open` was at `kept_ms`, or that is 0. */
-bool syncer_has_parked(const struct syncer *s, uint64_t kept_ms);
-/* Such a client has asked for something. */
-void syncer_wake(struct syncer *s);
+/* A client has offered the lease back.  If it keeps it for an open file, `kept`
+ * is the client's record, and otherwise NULL. */
+void syncer_note_offer(struct syncer *s, uint64_t dir, struct sync_kept *kept);
+/* Whether a client may hold a parked directory (sync_polls.c). */
+bool syncer_has_parked(const struct syncer *s, const struct sync_kept *kept);
+/* A client has asked for something.  This checks its parked directories. */
+void syncer_wake(struct syncer *s, const struct sync_kept *kept);
 
 /* ---- uses ---- */
 

@@ -208,8 +208,6 @@ static bool dir_settle(struct sync_dir *d)
 	if (d->is_open) {
 		sync_dir_set_state(d, DIR_PARKED);
 		list_push_back(&m->parked, &d->link);
-		if (m->s->parked == 1)
-			m->s->parked_ms = d->recalled_ms;
 	}
 	return false;
 }
@@ -277,14 +275,17 @@ static void mount_recall(struct sync_mount *m)
 		dir_recall(d, RECALL_GAP_MS);
 }
 
-void syncer_note_offer(struct syncer *s, uint64_t dir, bool is_open)
+void syncer_note_offer(struct syncer *s, uint64_t dir, struct sync_kept *kept)
 {
 	struct sync_dir *d = map_get(&s->dirs, dir);
 
 	if (!d)
 		return;
 	d->holders -= d->holders != 0;
-	d->is_open |= is_open;
+	if (!kept)
+		return;
+	d->is_open = true;
+	kept->ms[d->m->id % SYNC_GROUPS] = (uint64_t)now_ms(d->m);
 }
 
 static void mount_on_poll(struct timer *t)
@@ -314,19 +315,32 @@ static void mount_wake(struct sync_mount *m)
 	}
 }
 
-bool syncer_has_parked(const struct syncer *s, uint64_t kept_ms)
+static bool group_has_parked(const struct syncer *s, uint32_t group,
+			     const struct sync_kept *kept)
 {
-	return s->parked && kept_ms && (int64_t)kept_ms >= s->parked_ms;
+	return s->parked_in[group].dirs && kept->ms[group] &&
+	       (int64_t)kept->ms[group] >= s->parked_in[group].since_ms;
 }
 
-void syncer_wake(struct syncer *s)
+bool syncer_has_parked(const struct syncer *s, const struct sync_kept *kept)
+{
+	for (uint32_t i = 0; s->parked && i < SYNC_GROUPS; i++)
+		if (group_has_parked(s, i, kept))
+			return true;
+	return false;
+}
+
+void syncer_wake(struct syncer *s, const struct sync_kept *kept)
 {
 	const struct map_slot *slot;
 
-	for (size_t at = 0; s->parked && (slot = map_next(&s->mounts, &at));) {
+	if (!syncer_has_parked(s, kept))
+		return;
+	for (size_t at = 0; (slot = map_next(&s->mounts, &at));) {
 		struct sync_mount *m = slot->value;
 
-		if (!list_empty(&m->parked))
+		if (!list_empty(&m->parked) &&
+		    group_has_parked(s, m->id % SYNC_GROUPS, kept))
 			mount_wake(m);
 	}
 }

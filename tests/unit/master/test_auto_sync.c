@@ -22,6 +22,7 @@ static struct {
 	bool is_idle, has_open_files, has_share;
 	uint64_t offers[4096];
 	size_t n_offers;
+	struct sync_kept kept;
 } client;
 
 static struct term *term(void)
@@ -72,7 +73,8 @@ static uint64_t run(uint64_t ms)
 			const uint64_t dir = client.offers[--client.n_offers];
 
 			syncer_note_offer(auto_sync(), dir,
-					  client.has_open_files);
+					  client.has_open_files ? &client.kept
+								: NULL);
 			if (!client.has_open_files && !client.has_share)
 				map_remove(&client.held, dir);
 		}
@@ -267,12 +269,28 @@ static void an_open_file_is_no_use(void **state ATTR_UNUSED)
 	use_tree(2, 1);
 	client.is_idle = client.has_open_files = true;
 	assert_int_equal(run(59000), 0);
-	assert_true(syncer_has_parked(auto_sync(), loop_now_ms(f.loop)));
-	assert_false(syncer_has_parked(auto_sync(), 0));
+	assert_true(syncer_has_parked(auto_sync(), &client.kept));
 	assert_int_equal(run(10 * MINUTE), 0);
-	syncer_wake(auto_sync());
+	syncer_wake(auto_sync(), &client.kept);
 	assert_int_equal(run(1000), 2);
-	assert_false(syncer_has_parked(auto_sync(), loop_now_ms(f.loop)));
+	assert_false(syncer_has_parked(auto_sync(), &client.kept));
+}
+
+static void open_files_of_another_mount_wake_nothing(void **state ATTR_UNUSED)
+{
+	struct sync_kept other = { 0 };
+
+	use_tree(1, 1);
+	client.is_idle = client.has_open_files = true;
+	assert_int_equal(run(2 * MINUTE), 0);
+	assert_int_equal(mount("/busy"), 0);
+	hold("/busy");
+	run(1000);
+	syncer_note_offer(auto_sync(), known("/busy").id, &other);
+	assert_false(syncer_has_parked(auto_sync(), &other));
+	syncer_wake(auto_sync(), &other);
+	assert_int_equal(run(5000), 0);
+	assert_true(syncer_has_parked(auto_sync(), &client.kept));
 }
 
 static void a_share_ends_only_when_it_is_idle(void **state ATTR_UNUSED)
@@ -473,6 +491,7 @@ TEST_MAIN(CLIENT(used_directories_are_refreshed),
 	  CLIENT(large_directories_get_their_turn),
 	  CLIENT(beyond_the_budget_nothing_waits),
 	  CLIENT(an_idle_mount_sends_nothing), CLIENT(an_open_file_is_no_use),
+	  CLIENT(open_files_of_another_mount_wake_nothing),
 	  CLIENT(a_share_ends_only_when_it_is_idle),
 	  CLIENT(names_without_a_listing_are_looked_up),
 	  CLIENT(a_use_checks_its_name_in_a_huge_directory),
