@@ -122,17 +122,20 @@ static void cli_take_login(struct cli *cli, struct login *login)
  * It admits its own account without the key, and says where that is. */
 static void cli_ask_for_key_file(struct cli *cli)
 {
+	const char *masters = cli->cluster;
 	struct node_cluster c = { 0 };
+	char *first;
 
-	if (!cli->cluster || !address_is_unix(cli->cluster) ||
-	    strchr(cli->cluster, ',') || !cli->key_file ||
-	    access(cli->key_file, F_OK) == 0)
+	if (!masters || !cli->key_file || access(cli->key_file, F_OK) == 0)
 		return;
-	if (node_cluster_ask_at(cli, cli->cluster, &c) && c.key_file) {
+	first = address_list_next(&masters);
+	if (first && address_is_unix(first) &&
+	    node_cluster_ask_at(cli, first, &c) && c.key_file) {
 		free(cli->key_file);
 		cli->key_file = mem_str(c.key_file);
 	}
 	node_cluster_close(&c);
+	free(first);
 }
 
 int cli_need_key(struct cli *cli)

@@ -78,8 +78,8 @@ static int find_in(const char *dir, const char *config_file,
 	return err_set(err, -ENOENT,
 		       "no cluster runs in %s: start one (acached "
 		       "--role=master,worker,fuse ...) or select another with "
-		       "--master or --state; with `acached run`, do this "
-		       "inside the job",
+		       "--config, --master or --state; with `acached run`, do "
+		       "this inside the job",
 		       dir);
 }
 

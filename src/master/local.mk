@@ -128,6 +128,7 @@ libmaster_a_SOURCES += %D%/metadata/precheck.c %D%/metadata/precheck.h
 libmaster_a_SOURCES += %D%/metadata/stored_acls.c %D%/metadata/stored_acls.h
 libmaster_a_SOURCES += %D%/metadata/stored_acls_mode.h
 libmaster_a_SOURCES += %D%/metadata/resolve.c %D%/metadata/resolve.h
+libmaster_a_SOURCES += %D%/metadata/restored_tree.c %D%/metadata/restored_tree.h
 libmaster_a_SOURCES += %D%/metadata/skipped.c %D%/metadata/skipped.h
 libmaster_a_SOURCES += %D%/metadata/settle_time.c %D%/metadata/settle_time.h
 libmaster_a_SOURCES += %D%/metadata/speculation.c %D%/metadata/speculation.h

@@ -24,12 +24,17 @@
 
 /* The client jars of Hadoop 3.5 lack the class that parses a Content-Type, and
  * fail on any.  All Hadoop clients accept JSON without one.  They do not name
- * themselves, so this applies to all users of Java's HTTP client. */
+ * themselves, so this applies to any user of Java's HTTP client that does not
+ * ask for JSON. */
 const char *webhdfs_json_type(struct api_request *req)
 {
 	const char *agent = api_request_header(req, "User-Agent");
+	const char *accept = api_request_header(req, "Accept");
 
-	return agent && strstr(agent, "Java/") ? NULL : "application/json";
+	if (agent && strstr(agent, "Java/") &&
+	    !(accept && strstr(accept, "json")))
+		return NULL;
+	return "application/json";
 }
 
 static void respond_json(struct api_request *req, unsigned status,

@@ -158,7 +158,9 @@ static void on_root_listed(struct loader_wait *wait, int code ATTR_UNUSED,
 static bool lists_ahead(const struct job_walk *w, const struct inode_view *v)
 {
 	return w->paths.n > 1 && !w->tree.refresh && S_ISDIR(v->mode) &&
-	       v->mount && !v->complete_ms;
+	       v->mount &&
+	       (!v->complete_ms ||
+		freshness_listing_is_unchecked(w->job->jobs->o.loader, v));
 }
 
 static void on_resolved(struct resolve *r, int code, const struct err *err)

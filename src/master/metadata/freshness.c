@@ -36,6 +36,7 @@ struct mount_freshness {
 	uint64_t interval_ms;
 	bool replaceable, is_auto;
 	bool unreachable;  /* the storage has failed or timed out */
+	bool is_down;      /* the same, by the rules for restored names */
 	uint64_t tried_ms; /* time of the last request, to space out probes */
 	uint64_t guesses_used, guess_used_ms;
 };
@@ -253,6 +254,14 @@ bool freshness_may_query(struct loader *l, uint32_t mount)
 	return may_query(l, freshness_of(l, mount));
 }
 
+/* A storage that is only slow, or fails for one name, still gets each check. */
+static bool may_check(struct loader *l, uint32_t mount)
+{
+	const struct mount_freshness *m = freshness_of(l, mount);
+
+	return !m->is_down || may_query(l, m);
+}
+
 /* The storage says nothing about a file that is not persisted. */
 bool freshness_is_unchecked(const struct loader *l, const struct inode_view *v)
 {
@@ -261,25 +270,27 @@ bool freshness_is_unchecked(const struct loader *l, const struct inode_view *v)
 	       lookup_age_ms(l, v) == UINT64_MAX;
 }
 
-static bool must_check(struct loader *l, const struct inode_view *v)
+static bool must_check(struct loader *l, const struct inode_view *v,
+		       uint64_t waited_ms)
 {
 	return freshness_is_unchecked(l, v) && !l->stopped &&
 	       !persist_ops_hide_dir(tree(l), v->parent) &&
 	       !persist_ops_hide_name(tree(l), v->parent, v->name) &&
-	       age_in(l, l->fresh.tried, v) >= RETRY_MS &&
-	       may_query(l, freshness_of(l, v->mount));
+	       age_in(l, l->fresh.tried, v) >= RETRY_MS + waited_ms &&
+	       may_check(l, v->mount);
 }
 
 bool freshness_find_unchecked(struct loader *l, const struct inode_view *v,
-			      struct inode_view *out)
+			      uint64_t began_ms, struct inode_view *out)
 {
+	const uint64_t waited_ms = loop_now_ms(l->o.loop) - began_ms;
 	struct inode_view at = *v;
 	bool found = false;
 
 	if (!restored_has_above(tree(l), v->id))
 		return false;
 	while (at.mount && !at.is_mount_point) {
-		if (must_check(l, &at)) {
+		if (must_check(l, &at, waited_ms)) {
 			*out = at;
 			found = true;
 		}
@@ -294,7 +305,7 @@ bool freshness_listing_is_unchecked(struct loader *l,
 {
 	return restored_has(tree(l), dir->id) &&
 	       !persist_ops_hide_dir(tree(l), dir->id) &&
-	       may_query(l, freshness_of(l, dir->mount));
+	       may_check(l, dir->mount);
 }
 
 void freshness_note_guess(struct loader *l, uint64_t dir)
@@ -340,7 +351,7 @@ bool freshness_is_stale(struct loader *l, const struct inode_view *v)
 
 	if (!v->mount || v->is_mount_point)
 		return false;
-	if (must_check(l, v))
+	if (must_check(l, v, 0))
 		return true;
 	m = freshness_of(l, v->mount);
 	if (freshness_is_expired(l, v) || is_old_guess(l, v->parent))
@@ -372,8 +383,7 @@ bool freshness_listing_is_overdue(struct loader *l, uint64_t dir)
 {
 	struct inode_view v;
 
-	return !namespace_get(tree(l), dir, &v) &&
-	       (v.complete_ms || restored_has(tree(l), dir)) &&
+	return !namespace_get(tree(l), dir, &v) && v.complete_ms &&
 	       freshness_interval(l, v.mount) &&
 	       freshness_listing_is_stale(l, &v);
 }
@@ -433,6 +443,7 @@ static void mark_unreachable(struct loader *l, uint32_t mount, const char *why)
 void freshness_note_outage(struct loader *l, uint32_t mount, const char *why)
 {
 	mark_unreachable(l, mount, why);
+	freshness_of(l, mount)->is_down = true;
 	freshness_of(l, mount)->tried_ms = loop_now_ms(l->o.loop);
 }
 
@@ -443,6 +454,7 @@ static void on_revalidated(struct loader_wait *wait, int code,
 		container_of(wait, struct revalidation_request, wait);
 
 	loop_timer_stop(&a->timeout);
+	freshness_of(a->l, a->mount)->is_down = outage_is_error(code);
 	if (loader_is_away(code)) {
 		mark_unreachable(a->l, a->mount, err->msg);
 	} else {
@@ -460,17 +472,16 @@ static void on_timeout(struct timer *t)
 		container_of(t, struct revalidation_request, timeout);
 	const unsigned pages = a->dir ? listing_pages(a->l, a->dir) : 0;
 
-	if (pages != a->pages && a->is_restored) {
-		a->pages = pages;
-		loop_timer_start(a->l->o.loop, t, RESTORED_MS, on_timeout);
-		return;
-	}
 	if (pages != a->pages) {
 		a->pages = pages;
-		loop_timer_start(a->l->o.loop, t, timeout_of(a->l), on_timeout);
+		loop_timer_start(a->l->o.loop, t,
+				 a->is_restored ? RESTORED_MS
+						: timeout_of(a->l),
+				 on_timeout);
 		return;
 	}
 	mark_unreachable(a->l, a->mount, "request timed out");
+	freshness_of(a->l, a->mount)->is_down |= a->is_restored;
 	notify_waiter(a);
 }
 
@@ -551,7 +562,7 @@ static void on_patience_over(struct timer *t)
 /* A backup may be days old, so even a probe waits for the storage. */
 static void request_extend(struct revalidation_request *a)
 {
-	const bool is_probe = freshness_of(a->l, a->mount)->unreachable;
+	const bool is_probe = freshness_of(a->l, a->mount)->is_down;
 
 	loop_timer_stop(&a->timeout);
 	loop_timer_start(a->l->o.loop, &a->timeout,

@@ -69,15 +69,14 @@ bool freshness_is_expired(const struct loader *l, const struct inode_view *v);
 
 bool freshness_is_unchecked(const struct loader *l, const struct inode_view *v);
 /* Whether a name on the path of `v`, or `v` itself, is unchecked and must be
- * revalidated now.  `out` gets the one nearest to the root. */
+ * revalidated now.  `out` gets the one nearest to the root.  A name is skipped
+ * if its check has failed since the caller has begun, at `began_ms`. */
 bool freshness_find_unchecked(struct loader *l, const struct inode_view *v,
-			      struct inode_view *out);
+			      uint64_t began_ms, struct inode_view *out);
 /* Whether the directory is restored, and must be listed now. */
 bool freshness_listing_is_unchecked(struct loader *l,
 				    const struct inode_view *dir);
-
-/* Call when such a listing has failed outside freshness_revalidate_listing().
- */
+/* Call when a walk's listing of such a directory has met an outage. */
 void freshness_note_outage(struct loader *l, uint32_t mount, const char *why);
 
 /* Returns the time since a lookup, or a complete listing of its directory, last

@@ -45,6 +45,7 @@ struct mount_health {
 	uint64_t quiet_until_ms; /* for errors with the code of `cause` */
 	struct err cause;
 	bool root_fails, checking;
+	bool was_scheduled; /* by outage_check_directory_once() */
 	bool last_failed;
 	bool hedging;
 	bool has_worked, expired; /* the credentials */
@@ -101,8 +102,7 @@ static struct mount_health *health_of(struct loader *l, uint32_t mount)
 	return h;
 }
 
-/* Whether the error concerns the whole storage rather than one name. */
-static bool is_outage(int code)
+bool outage_is_error(int code)
 {
 	return loader_is_away(code) && code != -ENOSPC && code != -EOVERFLOW &&
 	       persist_error_is_transient((uint32_t)err_errno(code));
@@ -110,7 +110,7 @@ static bool is_outage(int code)
 
 static bool is_fault(int code)
 {
-	return is_outage(code) || code == -EACCES || code == -EPERM;
+	return outage_is_error(code) || code == -EACCES || code == -EPERM;
 }
 
 static const struct ufs_expiry *expiry_of(const struct loader *l,
@@ -197,7 +197,7 @@ void outage_note(struct loader *l, uint32_t mount,
 		h->root_fails = false;
 		h->has_worked |= !req->code || req->code == -ENOENT;
 	}
-	if (is_outage(req->code)) {
+	if (outage_is_error(req->code)) {
 		h->failures++;
 		if (h->last_failed)
 			h->failing_until_ms =
@@ -238,6 +238,21 @@ static void on_opened(struct storage_req *req)
 	free(c);
 }
 
+/* Known names hide a directory that has gone while no master led. */
+static void outage_check_directory_once(struct loader *l,
+					const struct mount_view *v)
+{
+	struct mount_health *h;
+
+	if (l->o.mounts->env.is_job || v->uri.len < strlen("file:") ||
+	    memcmp(v->uri.ptr, "file:", strlen("file:")) != 0)
+		return;
+	h = health_of(l, v->id);
+	if (!h->answers && !h->was_scheduled)
+		h->check_ms = loop_now_ms(l->o.loop);
+	h->was_scheduled = true;
+}
+
 /* Only an open storage says when its credentials end
  * (runtime/secrets/validity.h). */
 static void outages_open_next(struct loader *l)
@@ -250,6 +265,8 @@ static void outages_open_next(struct loader *l)
 
 	l->outages.opened =
 		namespace_next_mount(ns, l->outages.opened, &v) ? 0 : v.id;
+	if (l->outages.opened)
+		outage_check_directory_once(l, &v);
 	if (!l->outages.opened || l->stopped ||
 	    map_get(&l->o.mounts->by_id, v.id) ||
 	    mounts_storage(l->o.mounts, ns, v.id, &storage, &err))
@@ -359,7 +376,7 @@ static void on_hedge(struct storage_req *req)
 {
 	struct outage_hedge *h = container_of(req, struct outage_hedge, req);
 
-	if (!is_outage(req->code))
+	if (!outage_is_error(req->code))
 		outage_note(h->l, h->mount, req);
 	health_of(h->l, h->mount)->hedging = false;
 	h->l->outages.hedges--;
@@ -448,7 +465,7 @@ static void on_loader_done(struct loader_wait *w, int code,
 {
 	struct outage_request *q = container_of(w, struct outage_request, wait);
 	const bool silent = q->health->answers == q->answers;
-	const bool failed = (is_outage(code) && code != -ECANCELED) ||
+	const bool failed = (outage_is_error(code) && code != -ECANCELED) ||
 			    (code == -ENOENT && silent &&
 			     q->health->failures != q->failures);
 	const bool expired =
@@ -459,8 +476,8 @@ static void on_loader_done(struct loader_wait *w, int code,
 		q->health->latency_ms = loop_now_ms(q->l->o.loop) - q->asked_ms;
 	/* Lookups may work although one directory cannot be listed. */
 	if (q->writer && failed && silent && !q->is_watch)
-		outage_confirm(q,
-			       is_outage(code) ? err->msg : "request failed");
+		outage_confirm(q, outage_is_error(code) ? err->msg
+							: "request failed");
 	if (q->writer)
 		outage_answer(q, failed || expired ? OUTAGE_UNCHECKED : code,
 			      err);

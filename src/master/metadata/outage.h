@@ -39,6 +39,8 @@ struct outages {
 void outages_init(struct outages *o);
 void outages_close(struct outages *o);
 
+/* Whether the error concerns the whole storage rather than one name. */
+bool outage_is_error(int code);
 /* Call when a request to the mount's storage has ended. */
 void outage_note(struct loader *l, uint32_t mount,
 		 const struct storage_req *req);
@@ -49,7 +51,8 @@ bool outage_is_active(struct loader *l, uint32_t mount);
 bool outage_is_expiry(struct loader *l, uint32_t mount);
 
 /* Lists the root of each storage whose last request has failed or was refused,
- * to tell a fault of one name from one of the storage.  Call it regularly. */
+ * to tell a fault of one name from one of the storage.  A standing cluster also
+ * lists that of each file:// mount once in a term.  Call it regularly. */
 void outages_check(struct loader *l);
 /* For the cluster's health.  Returns the error if that listing fails, or if the
  * last two requests have failed, the last one within a minute; else NULL. */

@@ -19,7 +19,9 @@
 #include "base/path.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/tree/restored.h"
 #include "core/temp_name.h"
+#include "master/metadata/restored_tree.h"
 #include "master/metadata/write_plan.h"
 #include "ufs/ufs_links.h"
 
@@ -166,23 +168,32 @@ static bool check_restored_path(struct precheck *g, const struct inode_view *v)
 {
 	struct inode_view unchecked;
 
-	if (!freshness_find_unchecked(g->loader, v, &unchecked))
+	if (!freshness_find_unchecked(g->loader, v, g->began_ms, &unchecked))
 		return false;
 	freshness_revalidate(g->loader, &unchecked, &g->revalidation,
 			     on_revalidated);
 	return true;
 }
 
-/* The same for the entries of `v`, whose ID may be 0. */
-static bool check_restored_entries(struct precheck *g, enum precheck_item item,
-				   const struct inode_view *v)
+static void on_tree_checked(void *owner)
 {
-	if (!v->id || (g->checked & item) || !is_writable(v) ||
-	    !freshness_listing_is_unchecked(g->loader, v))
+	precheck_advance(owner);
+}
+
+/* The same for the entries of `v`, whose ID may be 0, or for its whole tree. */
+static bool check_restored_entries(struct precheck *g, enum precheck_item item,
+				   const struct inode_view *v, bool recursive)
+{
+	if (!v->id || (g->checked & item) || !is_writable(v))
+		return false;
+	if (recursive && restored_may_have_below(tree(g), v->id))
+		restored_tree_check(g->loader, v, on_tree_checked, g);
+	else if (freshness_listing_is_unchecked(g->loader, v))
+		freshness_revalidate_listing(g->loader, v, &g->revalidation,
+					     on_revalidated);
+	else
 		return false;
 	g->checked |= item;
-	freshness_revalidate_listing(g->loader, v, &g->revalidation,
-				     on_revalidated);
 	return true;
 }
 
@@ -236,7 +247,8 @@ static bool load_for_remove(struct precheck *g, const struct remove_record *r)
 	struct inode_view v;
 
 	if (load_path(g, FIRST_PATH, &r->at, &v) ||
-	    (!r->cache_only && check_restored_entries(g, FIRST_ENTRIES, &v)))
+	    (!r->cache_only && check_restored_entries(g, FIRST_ENTRIES, &v,
+						      r->what == REMOVE_ALL)))
 		return true;
 	if (r->what == REMOVE_ALL && !r->cache_only && v.id &&
 	    (v.flags & ATTR_UNCHECKED))
@@ -262,9 +274,9 @@ static bool load_for_rename(struct precheck *g, const struct rename_record *r)
 	    load_path(g, NAME_INSIDE, &(struct path_at){ to.id, from.name },
 		      &to))
 		return true;
-	if (check_restored_entries(g, FIRST_ENTRIES, &from) ||
-	    (S_ISDIR(from.mode) &&
-	     check_restored_entries(g, SECOND_ENTRIES, &to)))
+	if (check_restored_entries(g, FIRST_ENTRIES, &from, true) ||
+	    ((S_ISDIR(from.mode) || r->exchange) &&
+	     check_restored_entries(g, SECOND_ENTRIES, &to, r->exchange)))
 		return true;
 	return !r->keep && !r->exchange && S_ISDIR(from.mode) &&
 	       load_entries(g, &to, false);
@@ -571,6 +583,7 @@ void precheck_start(struct precheck *g, struct loader *l,
 				 const struct err *err))
 {
 	*g = (struct precheck){ .done = done, .loader = l, .record = record };
+	g->began_ms = loop_now_ms(l->o.loop);
 	list_init(&g->retry.link);
 	precheck_advance(g);
 }

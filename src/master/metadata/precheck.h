@@ -27,7 +27,8 @@ struct precheck {
 	struct revalidation revalidation; /* of names from a backup */
 	struct storage_req check;
 	struct timer retry; /* while entries on a path are being forgotten */
-	unsigned checked;   /* bit set of the checks that are complete */
+	uint64_t began_ms;
+	unsigned checked; /* bit set of the checks that are complete */
 	unsigned checking;
 };
 

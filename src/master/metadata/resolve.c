@@ -34,7 +34,8 @@ int resolve_known(struct loader *l, const void *path, size_t len,
 	int rv = namespace_find(journal_namespace(l->o.journal), path, len, at,
 				&rest);
 
-	if (has_entry(rv) && freshness_find_unchecked(l, at, &unchecked))
+	if (has_entry(rv) &&
+	    freshness_find_unchecked(l, at, loop_now_ms(l->o.loop), &unchecked))
 		return -EAGAIN;
 	if (!rv)
 		speculation_note_hit(l, at->parent);
@@ -108,7 +109,7 @@ static bool resolve_check(struct resolve *r)
 {
 	struct inode_view v;
 
-	if (!freshness_find_unchecked(r->loader, &r->at, &v))
+	if (!freshness_find_unchecked(r->loader, &r->at, r->began_ms, &v))
 		return false;
 	freshness_revalidate(r->loader, &v, &r->revalidation, on_checked);
 	return true;

@@ -175,7 +175,7 @@ static bool backup_answers(const struct walk_dir *d, int code)
 {
 	struct inode_view v;
 
-	return loader_is_away(code) && !d->w->refresh &&
+	return outage_is_error(code) && !d->w->refresh &&
 	       restored_has(tree(d->w), d->id) &&
 	       !namespace_get(tree(d->w), d->id, &v) && v.complete_ms;
 }

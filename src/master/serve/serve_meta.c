@@ -160,7 +160,8 @@ static bool may_lease(struct term *t, uint64_t session, uint64_t dir)
 uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
 		  enum lease_cover cover)
 {
-	return may_lease(t, session, dir) && !restored_has(tree(t), dir)
+	return may_lease(t, session, dir) &&
+			       !restored_awaits_check(tree(t), dir)
 		       ? sessions_lease(&t->sessions, session, dir, cover)
 		       : 0;
 }
@@ -499,7 +500,7 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 	reply.partly_cached = sum_cached_blocks(t, v, &reply.cached);
 	reply.unpersisted_files = backlog.files;
 	reply.unpersisted_bytes = backlog.bytes;
-	reply.complete_ms = v->complete_ms;
+	reply.complete_ms = restored_has(tree(t), v->id) ? 0 : v->complete_ms;
 	reply.rules = rules_of(t, v);
 	reply.ruled_by = ruled_by(t, v, &by);
 	rpc_reply(call, &reply);

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "cluster/activity_counters.h"
 #include "core/namespace/security/access.h"
+#include "core/namespace/tree/restored.h"
 #include "master/health/mount_reads.h"
 #include "master/serve/serve.h"
 
@@ -60,7 +61,8 @@ struct usage_walk {
 static void usage_note_directory(struct usage_walk *w,
 				 const struct inode_view *dir)
 {
-	w->step->unlisted += dir->mount && !dir->complete_ms;
+	w->step->unlisted += dir->mount && (!dir->complete_ms ||
+					    restored_has(w->ns, dir->id));
 }
 
 static bool usage_may_enter(const struct usage_walk *w,

@@ -80,6 +80,17 @@ def test_a_request_may_have_a_head_of_64_kib(fs):
             assert answer.read() == b"bytes"
 
 
+@pytest.mark.parametrize("path", ["/", "/missing"])
+def test_only_java_gets_json_without_a_type(fs, path):
+    def content_type(agent, accept):
+        return webhdfs.request("GET", fs.url("LISTSTATUS", path), fields={
+            "User-Agent": agent, "Accept": accept}).fields["Content-Type"]
+
+    assert content_type("Java/17.0.15", "*/*") is None
+    assert content_type("Java/17", "application/json") == "application/json"
+    assert content_type("curl/7.88.1", "*/*") == "application/json"
+
+
 def test_the_second_step_is_found_by_redirect_by_json_or_by_data(fs):
     first = fs.ask("CREATE", "/steps", follow=False, noredirect="true")
     assert first.status == 200

@@ -399,9 +399,9 @@ def test_a_plain_directory_is_missed_after_a_restart(cluster, workdir, more):
     cluster.stop()
     source.rename(source.with_name("away"))
     cluster.start()
-    assert_is_down(cluster, "directory is missing", "/m")
     acached.wait_for("the fault", lambda: "directory is missing" in
                      cluster.admin("report", check=False).stdout)
+    assert_is_down(cluster, "directory is missing", "/m")
     assert os.listdir(cluster.at("m")) == ["a"]
     source.with_name("away").rename(source)
     cluster.fs("ls", "-f", "/m")

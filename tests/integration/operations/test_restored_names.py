@@ -28,8 +28,8 @@ class Site:
             bucket.put(key, body)
         self.master = cluster.master_node()
         cluster.worker_node("worker")
-        cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable",
-                         "--option", "acached.preload=false")
+        cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint,
+                         "--writable", "--option", "acached.preload=false")
         for path in "/s3/unlisted/known", "/s3/unlisted/gone":
             cluster.fs("stat", path)
         cluster.fs("ls", "/s3", "/s3/unused")
@@ -94,6 +94,25 @@ def test_commands_see_the_storage(site):
 
 
 @pytest.mark.full
+def test_a_renamed_tree_is_checked_before_the_storage_has_moved_it(site):
+    site.restore()
+    top = site.mount()
+    os.listdir(top / "a")
+    site.bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    os.rename(top / "a", top / "z")
+    assert tree(top / "z/b") == {"c/log": b"22", "c/new": b"22"}
+
+
+@pytest.mark.full
+def test_a_removed_tree_includes_what_was_saved_since(site):
+    site.restore()
+    site.cluster.fs("rm", "-R", "/s3/a")
+    site.cluster.fs("persist", "/s3")
+    assert "Contents" not in site.bucket.s3.list_objects_v2(
+        Bucket=site.bucket.name, Prefix="a/")
+
+
+@pytest.mark.full
 def test_a_directory_is_listed_once_many_of_its_names_are_used(site):
     names = [f"many/{i}" for i in range(200)]
     for name in names:
@@ -117,6 +136,41 @@ def test_a_load_sees_the_storage(site):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("options", ["ro", "dataset"])
+def test_a_read_only_directory_is_checked(site, workdir, options):
+    def fill(files):
+        shutil.rmtree(source, ignore_errors=True)
+        for name, body in files.items():
+            (source / name).parent.mkdir(parents=True, exist_ok=True)
+            (source / name).write_bytes(body)
+
+    source = Path(workdir, "source")
+    fill(OLD)
+    site.cluster.fs("mount", "/local", f"file://{source}")
+    site.cluster.fs("ls", "-R", "/local")
+    fill(NEW)
+    site.restore()
+    top = Path(site.cluster.fuse_node("after", "-o", options).at("local"))
+    assert (top / "a/file/x").read_bytes() == b"22"
+    assert not (top / "a/b/c/gone").exists()
+    assert tree(top) == NEW
+
+
+@pytest.mark.full
+def test_a_slow_storage_or_a_bad_name_is_no_outage(site):
+    site.restore()
+    top = site.mount()
+    site.bucket.proxy.inject({"fault": "latency", "kind": "head", "ms": 3000})
+    assert (top / "top").stat().st_size == 2
+    site.bucket.proxy.clear()
+    site.bucket.proxy.inject({"fault": "status", "kind": "head", "key": "same",
+                              "status": 400, "code": "InvalidRequest"})
+    assert (top / "same").stat().st_size == 1
+    assert not (top / "gone").exists()
+
+
+@pytest.mark.full
+@pytest.mark.auto_sync
 def test_the_backup_is_served_only_during_an_outage(site):
     site.restore()
     top = site.mount()

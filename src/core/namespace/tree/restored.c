@@ -5,7 +5,6 @@
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/index.h"
 
-#define DIR_RESTORED 64
 /* The time of a backup's listings, so that no rule takes them for recent. */
 enum { RESTORED_COMPLETE_MS = 1 };
 
@@ -15,6 +14,7 @@ static void restored_mark(struct namespace *ns, uint32_t slot)
 
 	if (!mount_of(ns, slot) || (!d->complete_ms && !d->n_children))
 		return;
+	d->is_from_backup = true;
 	/* A listing must not resume behind the pages that the backup has. */
 	d->flags = (uint8_t)((d->flags & ~DIR_SWEEPING) | DIR_RESTORED);
 	if (!d->complete_ms)
@@ -57,11 +57,15 @@ void restored_mark_all(struct namespace *ns)
 	}
 }
 
-static bool restored_has_slot(const struct namespace *ns, uint32_t slot)
+static bool restored_is_marked(const struct namespace *ns, uint32_t slot)
 {
 	return is_dir(ns, slot) && (dir_of(ns, slot)->flags & DIR_RESTORED) &&
-	       dir_of(ns, slot)->complete_ms <= RESTORED_COMPLETE_MS &&
-	       may_be_stored(ns, slot);
+	       dir_of(ns, slot)->complete_ms <= RESTORED_COMPLETE_MS;
+}
+
+static bool restored_has_slot(const struct namespace *ns, uint32_t slot)
+{
+	return restored_is_marked(ns, slot) && may_be_stored(ns, slot);
 }
 
 bool restored_has(const struct namespace *ns, uint64_t dir)
@@ -80,6 +84,26 @@ bool restored_has_above(const struct namespace *ns, uint64_t id)
 	while (slot != ROOT_SLOT && !restored_has_slot(ns, slot))
 		slot = inode_at(ns, slot)->parent;
 	return restored_has_slot(ns, slot);
+}
+
+bool restored_awaits_check(const struct namespace *ns, uint64_t dir)
+{
+	const struct dirty_state *dirty;
+	uint32_t slot;
+
+	if (inode_lookup(ns, dir, &slot) || !restored_is_marked(ns, slot))
+		return false;
+	dirty = dirty_of(ns, slot);
+	return may_be_stored(ns, slot) ||
+	       (dirty && dirty->type != WRITE_MUST_CACHE);
+}
+
+bool restored_may_have_below(const struct namespace *ns, uint64_t id)
+{
+	uint32_t slot;
+
+	return !inode_lookup(ns, id, &slot) && is_dir(ns, slot) &&
+	       dir_of(ns, slot)->is_from_backup;
 }
 
 void restored_end(struct namespace *ns, uint32_t dir)

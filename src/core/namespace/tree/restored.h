@@ -23,6 +23,10 @@ void restored_mark_all(struct namespace *ns);
 bool restored_has(const struct namespace *ns, uint64_t dir);
 /* Whether that holds for the entry or any of its ancestors. */
 bool restored_has_above(const struct namespace *ns, uint64_t id);
+/* Whether it holds for the directory now, or will once that is persisted. */
+bool restored_awaits_check(const struct namespace *ns, uint64_t dir);
+/* Whether it may hold for the entry or any of its descendants. */
+bool restored_may_have_below(const struct namespace *ns, uint64_t id);
 
 /* Private to core/namespace: a listing has compared all entries. */
 void restored_end(struct namespace *ns, uint32_t dir);

@@ -103,6 +103,7 @@ struct attrs {
 #define DIR_TIME_LISTED 8   /* that comes from its entries */
 #define DIR_STAYS       16  /* a mount point that was there before the mount */
 #define DIR_RENAMED     32  /* with unpersisted files; only 0.4.0 reads it */
+#define DIR_RESTORED    64  /* restored.h */
 #define DIR_RESETTING   128 /* between the steps of changes/reset.h */
 
 struct dir {
@@ -118,6 +119,7 @@ struct dir {
 	uint8_t sweep;
 	uint8_t flags;
 	bool has_uncompared; /* A second struct dir follows: uncompared.h */
+	bool is_from_backup; /* It outlasts DIR_RESTORED. */
 };
 
 static inline size_t dir_size(const struct dir *d)
