@@ -75,5 +75,8 @@ def test_a_released_backup_is_restored(cluster, release):
     node = acached.Node(cluster, "restored", None)
     node.start("master", "--set", "master.listen=" + kept.ADDRESSES[0],
                "--restore", str(archive / "backup"))
-    assert_same(json.loads((archive / "described.json").read_text()),
-                site.described())
+    described = json.loads((archive / "described.json").read_text())
+    # A directory is not complete until it is compared with the storage.
+    for entry in described["stat"].values():
+        entry.pop("complete_ms", None)
+    assert_same(described, site.described())

@@ -117,7 +117,7 @@ def test_a_directory_is_listed_once_many_of_its_names_are_used(site):
     names = [f"many/{i}" for i in range(200)]
     for name in names:
         site.bucket.put(name, b"1")
-    site.cluster.fs("ls", "-f", "/s3/many")
+    site.cluster.fs("ls", "-f", "/s3", "/s3/many")
     site.restore()
     site.bucket.put(names[-1], b"22")
     top = site.mount()
