@@ -8,12 +8,14 @@ nothing unless its fault is detected.
 Nor must it cause hedged requests to a storage, since tests count requests.
 Only a test with `@pytest.mark.hedging` gets those.
 
-Nor must a slow test get the refreshes that begin after a minute.  Only with
-`@pytest.mark.auto_sync` do a standing cluster's mounts have that default.
+Nor must a slow test get the refreshes that begin after a minute.  A standing
+cluster's mounts have that default only with `@pytest.mark.auto_sync`, and in
+the tests of faults, which must see what users get.
 
 All are in pytest's environment, so the library and all children see them.
 """
 
+import fnmatch
 import os
 
 import pytest
@@ -22,11 +24,23 @@ VARIABLE = "ACACHED_TIMEOUT_SCALE"
 LENIENT = "5"
 NO_HEDGE = "ACACHED_TEST_NO_HEDGE"
 NO_AUTO_SYNC = "ACACHED_TEST_NO_AUTO_SYNC"
+FAULT_MODULES = (
+    "faults/*",
+    "cluster/test_master_outage.py",
+    "cluster/test_masters*.py",
+    "persist/test_storage_outage.py",
+)
 
 
 def scale_for(tests):
     failover = any(t.get_closest_marker("failover") for t in tests)
     return "1" if failover else LENIENT
+
+
+def has_auto_sync(test):
+    module = "/".join(test.path.parts[-2:])
+    return test.get_closest_marker("auto_sync") or any(
+        fnmatch.fnmatch(module, pattern) for pattern in FAULT_MODULES)
 
 
 def pytest_configure(config):
@@ -44,7 +58,7 @@ def pytest_runtest_setup(item):
     if item.get_closest_marker("hedging"):
         del os.environ[NO_HEDGE]
     os.environ[NO_AUTO_SYNC] = "1"
-    if item.get_closest_marker("auto_sync"):
+    if has_auto_sync(item):
         del os.environ[NO_AUTO_SYNC]
 
 
