@@ -502,7 +502,7 @@ static void read_rules(struct dir *d, const struct record *r)
 	d->ahead.seq = r->seq;
 	d->ahead.rules = (struct store_rules){
 		.pinned = r->flags & PINNED,
-		.partial = r->flags & PARTIAL,
+		.partial = (r->flags & (PINNED | PARTIAL)) == PARTIAL,
 		.kept = r->flags & KEPT,
 		.never = r->flags & NEVER,
 		.tiers = r->tiers,

@@ -237,7 +237,8 @@ static void a_slow_leader_keeps_its_calls(void **state ATTR_UNUSED)
 	assert_int_equal(q.done, 0);
 	fake_ufs_hold(f.bucket, false);
 	answered_within(&q, 100);
-	assert_int_equal(n->lists, lists + 1);
+	/* Each master has also tested the silent storage once. */
+	assert_int_equal(n->lists, lists + 1 + MASTERS);
 }
 
 static void a_removed_member_is_forgotten(void **state ATTR_UNUSED)
