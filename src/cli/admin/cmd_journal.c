@@ -48,8 +48,8 @@ static int on_dump(void *arg, const void *reply)
 			fprintf(d->cli->out, "%s\n", TEXT_SHOWN(*line));
 			continue;
 		}
-		record =
-			json_loadb(line->ptr, line->len, JSON_DECODE_ANY, NULL);
+		record = json_loadb(line->ptr, line->len,
+				    JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
 		cli_print_item(d->cli, record ? record : TEXT_JSON(*line));
 	}
 	d->after = r->last;
