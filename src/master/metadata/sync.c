@@ -53,6 +53,8 @@ void sync_dir_set_state(struct sync_dir *d, enum sync_dir_state state)
 		if (!group->dirs++)
 			group->since_ms = d->recalled_ms;
 	}
+	d->m->n_backlogged -= d->state == DIR_BACKLOGGED;
+	d->m->n_backlogged += state == DIR_BACKLOGGED;
 	d->state = state;
 	list_remove(&d->link);
 }
@@ -136,6 +138,7 @@ static void sync_mount_start(struct syncer *s, const struct mount_view *v)
 		list_init(&m->due[i]);
 	list_init(&m->queued);
 	list_init(&m->parked);
+	list_init(&m->backlog);
 	list_init(&m->poll.link);
 	list_init(&m->pump.link);
 	list_init(&m->sweep.slice.link);

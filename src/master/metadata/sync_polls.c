@@ -11,6 +11,11 @@
  * poll first pays for those that the last one has recalled and that are still
  * in use, and then recalls the next ones.
  *
+ * A job may be done with a directory before a poll asks, and come back in its
+ * next pass.  So a directory that is used without its check joins a *backlog*.
+ * A poll spends the rest of the budget on that, the oldest listings first,
+ * until the mount is idle.
+ *
  * An open file keeps a lease, and workers keep shared pages.  Such directories
  * count as used while their mount is used.  When it is idle, the share ends.  A
  * directory with an open file is then *parked*: its holders are told that the
@@ -18,6 +23,7 @@
  */
 #include "master/metadata/sync_private.h"
 
+#include <assert.h>
 #include <sys/param.h>
 
 #include "core/namespace/changes/forget_ids.h"
@@ -32,12 +38,18 @@ enum {
 	/* A client does not offer a lease twice within 5 s. */
 	RECALL_GAP_MS = 2 * POLL_MS,
 	SCAN_MAX = 4 * LEASE_BATCH,
+	BACKLOG_MAX = 256, /* Later uses fill it up again. */
 };
 
 static void mount_on_poll(struct timer *t);
 static void dir_on_timer(struct timer *t);
 
 /* ---- a directory ---- */
+
+static struct sync_dir *dir_of(struct list *link)
+{
+	return list_entry(link, struct sync_dir, link);
+}
 
 /* Also takes note of a listing that anybody has made. */
 static int64_t dir_age_ms(struct sync_dir *d, const struct inode_view *v)
@@ -80,6 +92,24 @@ static void dir_queue(struct sync_dir *d)
 		loop_timer_start(loop_of(m), &m->poll, 100, mount_on_poll);
 }
 
+static void dir_add_to_backlog(struct sync_dir *d)
+{
+	struct sync_mount *m = d->m;
+	struct list *next = &m->backlog;
+
+	assert(d->state == DIR_DUE);
+	while (next->prev != &m->backlog &&
+	       dir_of(next->prev)->checked_ms > d->checked_ms)
+		next = next->prev;
+	if (next == &m->backlog && m->n_backlogged == BACKLOG_MAX)
+		return;
+	loop_timer_stop(&d->timer);
+	sync_dir_set_state(d, DIR_BACKLOGGED);
+	list_push_back(next, &d->link);
+	if (m->n_backlogged > BACKLOG_MAX)
+		dir_queue(dir_of(m->backlog.prev));
+}
+
 static bool dir_was_just_used(const struct sync_dir *d)
 {
 	return since(d->m, d->used_ms) < RECENT_MS;
@@ -93,7 +123,8 @@ static bool dir_review(struct sync_dir *d)
 
 	if (exists && dir_age_ms(d, &v) < DUE_MS)
 		dir_rest(d, DUE_MS - since(d->m, d->checked_ms));
-	else if (!exists || !(dir_was_just_used(d) || sync_dir_is_held(d)))
+	else if (!exists || !(d->state == DIR_BACKLOGGED ||
+			      dir_was_just_used(d) || sync_dir_is_held(d)))
 		sync_dir_free(d);
 	else
 		return true;
@@ -158,12 +189,13 @@ void sync_polls_checked(struct sync_dir *d, bool failed)
 
 static struct sync_dir *mount_oldest_due(const struct sync_mount *m)
 {
-	struct sync_dir *oldest = NULL, *d;
+	struct sync_dir *oldest = m->n_backlogged ? dir_of(m->backlog.next) : NULL;
+	struct sync_dir *d;
 
 	for (unsigned i = 0; i < CLASSES; i++) {
 		if (list_empty(&m->due[i]))
 			continue;
-		d = list_entry(m->due[i].next, struct sync_dir, link);
+		d = dir_of(m->due[i].next);
 		if (!oldest || d->due_ms <= oldest->due_ms)
 			oldest = d;
 	}
@@ -234,6 +266,20 @@ static void mount_settle(struct sync_mount *m)
 	m->n_recalled = 0;
 }
 
+static void mount_work_off_backlog(struct sync_mount *m)
+{
+	for (struct list *link = m->backlog.next; link != &m->backlog;) {
+		struct sync_dir *d = dir_of(link);
+
+		link = link->next;
+		if (since(m, m->used_ms) >= IDLE_MS)
+			dir_rest(d, 0);
+		else if (dir_review(d) &&
+			 d->plan.cost <= MAX(m->budget.credit, 0) + m->budget.saved)
+			dir_pay(d);
+	}
+}
+
 /* Returns false if it is too soon. */
 static bool dir_recall(struct sync_dir *d, int64_t gap_ms)
 {
@@ -259,13 +305,14 @@ static void mount_recall(struct sync_mount *m)
 
 	if (!d)
 		return;
-	dir_recall(d,
-		   m->budget.saved >= d->plan.cost ? RECALL_GAP_MS : IDLE_MS);
+	if (d->state == DIR_DUE)
+		dir_recall(d, m->budget.saved >= d->plan.cost ? RECALL_GAP_MS
+							      : IDLE_MS);
 	for (unsigned i = 0; i < CLASSES - 1 && room >= 0; i++) {
 		for (struct list *link = m->due[i].next;
 		     link != &m->due[i] && room >= 0 && scanned++ < SCAN_MAX;
 		     link = link->next) {
-			d = list_entry(link, struct sync_dir, link);
+			d = dir_of(link);
 			if (d->plan.cost > room || dir_recall(d, RECALL_GAP_MS))
 				room -= d->plan.cost;
 		}
@@ -294,6 +341,7 @@ static void mount_on_poll(struct timer *t)
 
 	mount_earn(m);
 	mount_settle(m);
+	mount_work_off_backlog(m);
 	mount_recall(m);
 	if (mount_oldest_due(m) && list_empty(&t->link))
 		loop_timer_start(loop_of(m), t, POLL_MS, mount_on_poll);
@@ -308,7 +356,7 @@ static void mount_wake(struct sync_mount *m)
 		mount_earn(m);
 	while (!list_empty(&m->parked)) {
 		struct sync_dir *d =
-			list_entry(m->parked.next, struct sync_dir, link);
+			dir_of(m->parked.next);
 
 		if (!dir_pay(d))
 			dir_queue(d);
@@ -359,7 +407,7 @@ static bool dir_check_now(struct sync_dir *d)
 
 	if (d->state == DIR_RESTING)
 		dir_queue(d);
-	if (d->state == DIR_DUE)
+	if (d->state == DIR_DUE || d->state == DIR_BACKLOGGED)
 		d->is_awaited = !d->plan.is_large &&
 				sync_budget_lasts(b, d->plan.cost) &&
 				dir_pay(d);
@@ -389,7 +437,7 @@ bool syncer_use(struct syncer *s, uint64_t dir, const struct inode_view *entry)
 	const struct sync_mount *m;
 	struct sync_dir *d;
 	struct inode_view v;
-	bool is_checking;
+	bool is_checking, is_paid;
 
 	if (!s->mounts.used || namespace_get(tree(s), dir, &v))
 		return false;
@@ -406,7 +454,10 @@ bool syncer_use(struct syncer *s, uint64_t dir, const struct inode_view *entry)
 		return false;
 	mount_earn(d->m);
 	is_checking = dir_check_now(d);
-	return d->plan.lists ? is_checking : entry && entry_pay(d->m, entry);
+	is_paid = d->plan.lists ? is_checking : entry && entry_pay(d->m, entry);
+	if (!is_paid && d->state == DIR_DUE)
+		dir_add_to_backlog(d);
+	return is_paid;
 }
 
 void syncer_revalidate(struct syncer *s, const struct inode_view *entry,
@@ -428,12 +479,19 @@ uint64_t sync_polls_late_ms(const struct sync_mount *m)
 {
 	int64_t most = 0;
 
+	if (m->n_backlogged) {
+		const struct sync_dir *d = dir_of(m->backlog.next);
+
+		most = d->checked_ms == LONG_AGO
+			       ? since(m, d->first_due_ms)
+			       : MAX(since(m, d->checked_ms) - INTERVAL_MS, 0);
+	}
 	for (unsigned i = 0; i < CLASSES; i++) {
 		const struct sync_dir *d;
 
 		if (list_empty(&m->due[i]))
 			continue;
-		d = list_entry(m->due[i].next, struct sync_dir, link);
+		d = dir_of(m->due[i].next);
 		most = MAX(most,
 			   since(m, d->first_due_ms) - (INTERVAL_MS - DUE_MS));
 	}

@@ -20,6 +20,7 @@ enum {
 enum sync_dir_state {
 	DIR_RESTING,
 	DIR_DUE,
+	DIR_BACKLOGGED,
 	DIR_QUEUED,
 	DIR_CHECKING,
 	DIR_PARKED
@@ -56,6 +57,8 @@ struct sync_mount {
 	struct sync_budget budget;
 	int64_t created_ms, used_ms;
 	struct list due[CLASSES], parked; /* each oldest first */
+	struct list backlog;              /* by checked_ms */
+	unsigned n_backlogged;
 	struct timer poll;
 	uint64_t recalled[LEASE_BATCH]; /* by the last poll */
 	unsigned n_recalled;
@@ -78,7 +81,7 @@ struct sync_dir {
 	struct sync_mount *m;
 	uint64_t id, parent; /* as at its first use */
 	enum sync_dir_state state;
-	struct list link; /* if it is queued or parked, or due with a budget */
+	struct list link; /* in the list of its state, if the mount has one */
 	struct timer timer;
 	int64_t checked_ms, due_ms;
 	int64_t began_ms; /* of its last refresh from here */

@@ -248,6 +248,39 @@ static void beyond_the_budget_nothing_waits(void **state ATTR_UNUSED)
 	assert_string_equal(budget_warning(), "");
 }
 
+/* The client has returned each lease by the time that it is recalled.  Pauses
+ * shorter and longer than the interval let the first directories of each pass
+ * take the budget. */
+static void repeated_passes_reach_every_directory(void **state ATTR_UNUSED)
+{
+	enum { DIRS = 200 };
+	char path[32];
+
+	use_tree(DIRS, 1);
+	client.is_idle = true;
+	for (uint64_t length = 2, pause_ms = 20000; pause_ms < 10 * MINUTE;
+	     length++, pause_ms *= 4) {
+		int stale = DIRS;
+
+		for (int i = 0; i < DIRS; i++) {
+			snprintf(path, sizeof(path), "c%03d/00000", i);
+			fake_ufs_put(f.bucket, path, length);
+		}
+		for (int pass = 0; stale && pass < 20; pass++) {
+			assert_in_range(run(pause_ms), 0, 40);
+			stale = 0;
+			for (int i = 0; i < DIRS; i++) {
+				snprintf(path, sizeof(path), "/data/c%03d/00000",
+					 i);
+				stale += length_of(path) != length;
+			}
+			if (stale && pause_ms > MINUTE)
+				assert_true(late_s() >= pause_ms / 1000 - 60);
+		}
+		assert_int_equal(stale, 0);
+	}
+}
+
 static void an_idle_mount_sends_nothing(void **state ATTR_UNUSED)
 {
 	use_tree(300, 1);
@@ -490,6 +523,7 @@ TEST_MAIN(CLIENT(used_directories_are_refreshed),
 	  CLIENT(small_directories_go_first),
 	  CLIENT(large_directories_get_their_turn),
 	  CLIENT(beyond_the_budget_nothing_waits),
+	  CLIENT(repeated_passes_reach_every_directory),
 	  CLIENT(an_idle_mount_sends_nothing), CLIENT(an_open_file_is_no_use),
 	  CLIENT(open_files_of_another_mount_wake_nothing),
 	  CLIENT(a_share_ends_only_when_it_is_idle),
