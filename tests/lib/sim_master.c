@@ -66,7 +66,7 @@ void sim_master_start(struct sim_master *s)
 					      SIM_MASTER_TCP, NULL };
 	const unsigned outer_scale = timeout_scale();
 	struct master_options o = {
-		.uuid = "simulated master",
+		.uuid = "id of a cluster",
 		.member = s->id       ? s->id
 			  : s->member ? s->member
 				      : 1,

@@ -20,7 +20,7 @@
 
 enum { STEP_MS = 10, LISTERS = 1000 };
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 static const struct rpc_identity identity = { .role = RPC_CLIENT, .key = key };
 
 /* A client that has at most one call in flight. */

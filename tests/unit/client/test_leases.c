@@ -24,7 +24,7 @@
 
 enum { MASTERS = 3, LOAN_MS = 1000, AT_ONCE_MS = 60 };
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 /* A lookup result that the lease holder has cached. */
 struct kept {

@@ -16,7 +16,7 @@
 
 enum { MASTERS = 3, HOSTS = 3, AT_ONCE_MS = 60, INO = 77, RUNS = 1 };
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 /* A mountpoint, with one operation at a time. */
 struct host {

@@ -20,7 +20,7 @@
 
 enum { SESSION = 7, FILES = 20000, STRIDE = 7919 /* a prime */ };
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 static struct fixture {
 	struct sim_net *net;

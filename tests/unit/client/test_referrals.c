@@ -27,7 +27,7 @@ enum { MASTERS = 3, HOSTS = 12, FILES = 25, PAGE = 10, SESSION = 7 };
 
 enum { HOST_NODE = 4711 }; /* marks the connections of the hosts */
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 struct host {
 	struct client *client;

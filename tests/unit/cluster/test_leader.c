@@ -16,7 +16,7 @@
 #define MASTERS 3
 #define URI     "fake://bucket"
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 struct question {
 	struct cluster_call call;

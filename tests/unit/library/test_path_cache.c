@@ -22,7 +22,7 @@
 
 enum { MASTERS = 3, BUSY = 64, PROGRAMS_MAX = 4096 };
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 static struct fixture {
 	struct sim_net *net;

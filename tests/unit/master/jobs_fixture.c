@@ -6,7 +6,7 @@
 
 struct fixture f;
 
-static uint8_t key[32] = "the key of the simulated cluster";
+static uint8_t key[32] = "the key of a simulated cluster";
 
 void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
 	    const void *reply ATTR_UNUSED)

@@ -5,7 +5,7 @@
 
 struct fixture f;
 
-uint8_t key[32] = "the key of the simulated cluster";
+uint8_t key[32] = "the key of a simulated cluster";
 
 int setup(void **state ATTR_UNUSED)
 {

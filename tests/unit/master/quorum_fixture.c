@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-const uint8_t key[32] = "the key of the simulated cluster";
+const uint8_t key[32] = "the key of a simulated cluster";
 
 struct fixture f;
 

@@ -14,7 +14,7 @@
 
 struct fixture f;
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 void fail(const char *fmt, ...)
 {

@@ -7,7 +7,7 @@
 #include "master/journal/entry.h"
 #include "wire/format.h"
 
-static const uint8_t uuid[16] = "0123456789abcdef";
+static const uint8_t uuid[] = "0123456789abcdef";
 
 static struct fixture {
 	struct entry entry;

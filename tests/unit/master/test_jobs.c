@@ -414,14 +414,13 @@ static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
 static void a_job_goes_on_after_the_master_has_crashed(void **state ATTR_UNUSED)
 {
 	uint64_t job;
-	int i;
 
 	worker_register(0);
 	f.workers[0].hold = true;
 	job = submit("load", "/data", false);
 	sim_run(f.loop, SECOND_MS);
 	sim_master_crash(&f.master);
-	for (i = 0; f.workers[0].n_held; i++)
+	while (f.workers[0].n_held)
 		rpc_fail(f.workers[0].held[--f.workers[0].n_held], -EIO,
 			 "nobody hears it");
 	f.workers[0].hold = false;

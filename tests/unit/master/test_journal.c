@@ -58,7 +58,7 @@ static void start(void)
 {
 	struct journal_options o = {
 		.wall_ms = wall_ms,
-		.uuid = "the cluster's id",
+		.uuid = "id of a cluster",
 		.block_size = 1 << 28,
 		.newest_format = !old_format,
 		.ready = on_ready,
@@ -172,7 +172,7 @@ static void a_new_cluster_has_its_uuid_and_block_size(void **state ATTR_UNUSED)
 	assert_true(f.ready);
 	assert_int_equal(f.code, 0);
 	namespace_totals(journal_namespace(f.journal), &t);
-	assert_memory_equal(t.uuid, "the cluster's id", 16);
+	assert_memory_equal(t.uuid, "id of a cluster", 16);
 	assert_int_equal(t.block_size, 1 << 28);
 }
 

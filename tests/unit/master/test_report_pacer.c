@@ -57,7 +57,7 @@ static void large_reports_take_turns(void **state ATTR_UNUSED)
 {
 	static const rpc_handler handlers[] = { [MASTER_CALL_holds] =
 							serve_holds };
-	static const uint8_t key[32] = "the key of the simulated cluster";
+	static const uint8_t key[32] = "the key of a simulated cluster";
 	const struct rpc_identity me = { .role = RPC_WORKER, .key = key };
 	const struct rpc_service service = {
 		.name = "master",

@@ -19,7 +19,7 @@
 #define URI     "fake://bucket"
 #define LIFE    7
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 
 static struct fixture {
 	struct loop *loop, *worker_loop;

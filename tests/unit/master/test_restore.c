@@ -27,7 +27,7 @@
 #define ARENA  ((size_t)64 << 20)
 #define MOUNTS 20
 
-static uint8_t key[SECRET_KEY_LEN] = "the key of the cluster, 32 bytes";
+static uint8_t key[SECRET_KEY_LEN] = "the key of the cluster";
 
 static struct fixture {
 	char *old, *new, *raft, *file;

@@ -40,7 +40,7 @@ static struct fixture {
 	unsigned set_asks; /* calls of the leader for our set */
 } f;
 
-static uint8_t key[32] = "the key of the simulated cluster";
+static uint8_t key[32] = "the key of a simulated cluster";
 
 static void on_answer(struct rpc_pending *p ATTR_UNUSED, int code,
 		      const void *reply ATTR_UNUSED)

@@ -32,7 +32,7 @@ static struct fixture {
 	uint64_t id, holders, n_live, epoch;
 } f;
 
-static uint8_t key[32] = "the key of the simulated cluster";
+static uint8_t key[32] = "the key of a simulated cluster";
 
 static void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
 		   const void *reply ATTR_UNUSED)

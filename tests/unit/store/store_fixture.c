@@ -17,7 +17,7 @@
 
 struct fixture f;
 
-static const uint8_t cluster[16] = "cluster of tests";
+static const uint8_t cluster[] = "cluster of tests";
 
 static void on_failed(void *owner ATTR_UNUSED, const char *dir,
 		      const struct err *err)

@@ -145,7 +145,7 @@ WRAP(int, fstatfs, int fd ATTR_UNUSED, struct statfs *st)
 
 static void prepare(void)
 {
-	static const uint8_t cluster[16] = "cluster of tests";
+	static const uint8_t cluster[] = "cluster of tests";
 
 	workload_use_memory();
 	log_set_level(LOG_LEVEL_ERROR);

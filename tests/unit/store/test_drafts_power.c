@@ -29,7 +29,7 @@ int __wrap_fstatfs(int fd ATTR_UNUSED, struct statfs *st)
 
 static void begin(unsigned threads)
 {
-	static const uint8_t cluster[16] = "cluster of tests";
+	static const uint8_t cluster[] = "cluster of tests";
 
 	f = (struct fixture){ .capacity = 256 * MIB,
 			      .evictor = "lru",

@@ -24,7 +24,7 @@
 
 enum { ANN = 1000, BOB = 1001, STAFF = 50, GUESTS = 51, AT_ONCE_MS = 60 };
 
-static const uint8_t key[32] = "the key of the simulated cluster";
+static const uint8_t key[32] = "the key of a simulated cluster";
 static const uint32_t bobs_groups[] = { STAFF, GUESTS };
 static const struct user boss = { "boss", 0, 0,
 				  .rights = USER_READ | USER_WRITE },
