@@ -510,7 +510,9 @@ static void skip_ms(uint64_t ms)
 		f.loop->ops = &ops;
 	}
 	f.skipped_ms += ms;
+	mutex_lock(&f.loop->mutex);
 	ops.wake(f.loop);
+	mutex_unlock(&f.loop->mutex);
 }
 
 /* Fails every attempt, and returns the seconds until the call gives up.  The
