@@ -20,6 +20,7 @@ libcli_a_SOURCES += %D%/persist_wait.c %D%/persist_wait.h
 libcli_a_SOURCES += %D%/process.c %D%/process.h
 libcli_a_SOURCES += %D%/places.c %D%/places.h
 libcli_a_SOURCES += %D%/progress.c %D%/progress.h
+libcli_a_SOURCES += %D%/request_limits.c %D%/request_limits.h
 libcli_a_SOURCES += %D%/sample.c %D%/sample.h
 libcli_a_SOURCES += %D%/terminal.c %D%/terminal.h
 libcli_a_SOURCES += %D%/text.c %D%/text.h

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "cli/request_limits.h"
 #include "runtime/loop/loop_uv.h"
 
 void pipeline_init(struct pipeline *p, struct cli *cli)
@@ -112,7 +113,7 @@ static struct pipeline_path *pipeline_newest(const struct pipeline *p)
 }
 
 /* Returns 0, or the command's status if the word is not a path. */
-static int pipeline_add_path(struct pipeline *p, const char *word,
+static int pipeline_add_path(struct pipeline *p, const char *word, bool is_last,
 			     const struct pipeline_paths *how)
 {
 	const struct pipeline_path *before = pipeline_newest(p);
@@ -125,6 +126,7 @@ static int pipeline_add_path(struct pipeline *p, const char *word,
 	item = mem_alloc(how->item_size);
 	item->arg = how->arg;
 	item->path = path;
+	item->width = is_last ? 1 : how->width;
 	item->is_early = p->cli->client &&
 			 (!how->changes || !before ||
 			  pipeline_is_later_sibling(path, before->path));
@@ -134,10 +136,20 @@ static int pipeline_add_path(struct pipeline *p, const char *word,
 	return 0;
 }
 
-/* No argument overtakes one that has not begun. */
-static bool pipeline_has_room(const struct pipeline *p, size_t width)
+/* The last argument has a width of 1, so a single one causes no call here. */
+void pipeline_keep_to(struct pipeline_path *p, struct request_limits *limits)
 {
-	return !p->n || (p->n < width && pipeline_newest(p)->is_early);
+	if (p->is_early && p->width > 1)
+		p->width = request_limits_at(limits, p->item.pipeline->cli,
+					     p->path, p->width);
+}
+
+/* No argument overtakes one that has not begun. */
+static bool pipeline_has_room(const struct pipeline *p)
+{
+	const struct pipeline_path *newest = pipeline_newest(p);
+
+	return !newest || (p->n < newest->width && newest->is_early);
 }
 
 static int pipeline_finish_path(struct pipeline *p,
@@ -165,9 +177,9 @@ int pipeline_each_path(struct cli *cli, int argc, char **argv,
 
 	pipeline_init(&p, cli);
 	for (int taken = 0; taken < argc; taken++) {
-		while (!status && added < argc &&
-		       pipeline_has_room(&p, how->width))
-			status = pipeline_add_path(&p, argv[added++], how);
+		for (; !status && added < argc && pipeline_has_room(&p); added++)
+			status = pipeline_add_path(&p, argv[added],
+						   added == argc - 1, how);
 		if (!p.n)
 			break;
 		rv = pipeline_finish_path(&p, how);

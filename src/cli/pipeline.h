@@ -61,6 +61,9 @@ struct pipeline_path {
 	void *arg; /* that of struct pipeline_paths */
 	char *path;
 	bool is_early; /* it was begun when it was added */
+
+	/* private */
+	size_t width; /* The next one waits while this many are in flight. */
 };
 
 struct pipeline_paths {
@@ -78,6 +81,11 @@ struct pipeline_paths {
 	 * the result of the calls so far. */
 	int (*finish)(struct pipeline_path *p);
 };
+
+struct request_limits;
+/* Keeps no more arguments in flight than the mount of `p` allows requests.
+ * `begin` calls this if the argument's calls read or list the storage. */
+void pipeline_keep_to(struct pipeline_path *p, struct request_limits *limits);
 
 /* Like cli_each_path(), and with the same order of output. */
 int pipeline_each_path(struct cli *cli, int argc, char **argv,

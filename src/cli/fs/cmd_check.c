@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/request_limits.h"
 #include "cli/text.h"
 #include "cli/tree_visit.h"
 
@@ -176,11 +177,11 @@ static int on_root(void *arg, const void *reply)
 
 static int check_tree(struct check *c, const char *path)
 {
+	struct request_limits limits = { 0 };
 	struct walk_check renames = { 0 };
 	struct tree_visit visit = {
 		.cli = c->cli,
 		.arg = c,
-		.width = DIRECTORIES_AT_ONCE,
 		.entry_size = sizeof(struct check_entry),
 		.entries = CLIENT_ENTRIES_KNOWN,
 		.only_directories = true,
@@ -194,6 +195,9 @@ static int check_tree(struct check *c, const char *path)
 
 	if (rv)
 		return rv;
+	visit.width =
+		request_limits_at(&limits, c->cli, path, DIRECTORIES_AT_ONCE);
+	request_limits_close(&limits);
 	list_init(&c->unprinted);
 	rv = tree_run_one(&top.tree, check_begin);
 	if (rv == TREE_DESCEND)

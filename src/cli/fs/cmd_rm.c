@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/request_limits.h"
 #include "cli/terminal.h"
 #include "cli/text.h"
 #include "cli/tree_visit.h"
@@ -21,6 +22,8 @@
 struct rm_command {
 	struct cli *cli;
 	bool recursive, cache_only;
+	/* To remove a directory, the leader may have to list it. */
+	struct request_limits limits;
 
 	/* State for the current argument. */
 	const char *path;
@@ -74,6 +77,10 @@ static void on_target_stat(struct pipeline_item *item, const void *reply)
 
 static void remove_begin(struct pipeline_path *p)
 {
+	struct rm_command *r = p->arg;
+
+	if (r->recursive)
+		pipeline_keep_to(p, &r->limits);
 	pipeline_call(&p->item, client_stat(p->path, false), on_target_stat);
 }
 
@@ -183,7 +190,8 @@ static int remove_path(struct rm_command *r)
 	struct tree_visit visit = {
 		.cli = r->cli,
 		.arg = r,
-		.width = TREE_CHANGES,
+		.width = request_limits_at(&r->limits, r->cli, r->path,
+					   TREE_CHANGES),
 		.entry_size = sizeof(struct tree_entry),
 		.entries = r->cache_only ? CLIENT_ENTRIES_KNOWN
 					 : CLIENT_ENTRIES_ALL,
@@ -254,10 +262,12 @@ int cmd_rm(struct cli *cli, int argc, char **argv)
 		.begin = remove_begin,
 		.finish = remove_finish,
 	};
-	int i;
+	int i, status;
 
 	for (i = 0; i < argc; i++)
 		if (cli_check_named(cli, argv[i]))
 			return CLI_USAGE;
-	return cli_end_paths(cli, pipeline_each_path(cli, argc, argv, &how));
+	status = pipeline_each_path(cli, argc, argv, &how);
+	request_limits_close(&r.limits);
+	return cli_end_paths(cli, status);
 }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "cli/list.h"
 #include "cli/pipeline.h"
+#include "cli/request_limits.h"
 #include "runtime/loop/loop_uv.h"
 
 /* Bytes a read. */
@@ -96,6 +97,7 @@ struct content_command {
 	struct content_part part;
 	content_file_fn fn;
 	void *arg;
+	struct request_limits limits;
 };
 
 /* An argument, from its lookup until its turn. */
@@ -140,6 +142,9 @@ static void content_read_ahead(struct pipeline_item *item, const void *reply)
 
 static void content_begin(struct pipeline_path *p)
 {
+	struct content_command *command = p->arg;
+
+	pipeline_keep_to(p, &command->limits);
 	pipeline_call(&p->item, client_stat(p->path, false),
 		      content_read_ahead);
 }
@@ -173,7 +178,9 @@ static int content_finish(struct pipeline_path *p)
 int content_each(struct cli *cli, int argc, char **argv,
 		 struct content_part part, content_file_fn fn, void *arg)
 {
-	struct content_command command = { cli, part, fn, arg };
+	struct content_command command = {
+		.cli = cli, .part = part, .fn = fn, .arg = arg
+	};
 	const struct pipeline_paths how = {
 		.arg = &command,
 		.width = AHEAD_FILES,
@@ -181,8 +188,10 @@ int content_each(struct cli *cli, int argc, char **argv,
 		.begin = content_begin,
 		.finish = content_finish,
 	};
+	const int status = pipeline_each_path(cli, argc, argv, &how);
 
-	return pipeline_each_path(cli, argc, argv, &how);
+	request_limits_close(&command.limits);
+	return status;
 }
 
 int content_read_part(struct content *c, content_fn fn, void *arg)

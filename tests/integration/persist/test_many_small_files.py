@@ -122,6 +122,38 @@ def test_the_limit_of_the_mount_holds(program, s3, run, script):
     assert 1 < s3.most <= 6
 
 
+@pytest.mark.parametrize("command", ["checksum /b/*/f", "checkConsistency /b"])
+def test_commands_that_read_keep_to_the_limit(cluster, s3, command):
+    for i in range(20):
+        s3.put("d%02d/f" % i, b"x")
+    cluster.start(mountpoint=False)
+    cluster.mount_s3("/b", "bucket", s3.endpoint,
+                     "--option=acached.background-requests=3")
+    cluster.fs("ls", "-R", "/b")
+    s3.slow, s3.work = ("get", "list"), lambda q: time.sleep(0.1)
+    cluster.fs(*command.split())
+    assert 1 < s3.most <= 2 * 3  # The worker's read-ahead has its own limit.
+
+
+@pytest.mark.parametrize("path", ["/b/t", "/b/t/*"])
+def test_a_user_who_removes_directories_keeps_to_the_limit(cluster, s3, path):
+    """The leader lists each of them, to check the modes in it."""
+    for i in range(30):
+        s3.put("t/d%02d/f" % i, b"x")
+    cluster.master_node()
+    cluster.mount_s3("/b", "bucket", s3.endpoint, "--writable",
+                     "--option=acached.background-requests=3")
+    cluster.fs("chown", "1234:1234", "/b", "/b/t", "/b/t/*")
+    ann = cluster.add_user("ann", "--uid", "1234", "--gid", "1234")
+    env = cluster.env(ACACHED_ACCESS_KEY=ann["access_key"],
+                      ACACHED_SECRET_KEY=ann["secret_key"])
+    del env["ACACHED_CLUSTER_KEY_FILE"]
+    s3.slow, s3.work = ("list",), lambda q: time.sleep(0.05)
+    cluster.run("fs", "rm", "-R", "-f", path, "--master", cluster.master,
+                env=env)
+    assert 0 < s3.most <= 2 * 3  # Listing ahead has its own limit.
+
+
 @pytest.mark.parametrize("script", [write("out/e"), "mv out/d out/e"])
 def test_a_read_finds_no_long_queue_in_a_small_server(s3, run, script):
     """The server works on eight requests at a time, in order."""
