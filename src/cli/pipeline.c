@@ -177,7 +177,8 @@ int pipeline_each_path(struct cli *cli, int argc, char **argv,
 
 	pipeline_init(&p, cli);
 	for (int taken = 0; taken < argc; taken++) {
-		for (; !status && added < argc && pipeline_has_room(&p); added++)
+		for (; !status && added < argc && pipeline_has_room(&p);
+		     added++)
 			status = pipeline_add_path(&p, argv[added],
 						   added == argc - 1, how);
 		if (!p.n)

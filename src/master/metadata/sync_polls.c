@@ -189,7 +189,8 @@ void sync_polls_checked(struct sync_dir *d, bool failed)
 
 static struct sync_dir *mount_oldest_due(const struct sync_mount *m)
 {
-	struct sync_dir *oldest = m->n_backlogged ? dir_of(m->backlog.next) : NULL;
+	struct sync_dir *oldest =
+		m->n_backlogged ? dir_of(m->backlog.next) : NULL;
 	struct sync_dir *d;
 
 	for (unsigned i = 0; i < CLASSES; i++) {
@@ -275,7 +276,8 @@ static void mount_work_off_backlog(struct sync_mount *m)
 		if (since(m, m->used_ms) >= IDLE_MS)
 			dir_rest(d, 0);
 		else if (dir_review(d) &&
-			 d->plan.cost <= MAX(m->budget.credit, 0) + m->budget.saved)
+			 d->plan.cost <=
+				 MAX(m->budget.credit, 0) + m->budget.saved)
 			dir_pay(d);
 	}
 }
@@ -355,8 +357,7 @@ static void mount_wake(struct sync_mount *m)
 	if (!list_empty(&m->parked))
 		mount_earn(m);
 	while (!list_empty(&m->parked)) {
-		struct sync_dir *d =
-			dir_of(m->parked.next);
+		struct sync_dir *d = dir_of(m->parked.next);
 
 		if (!dir_pay(d))
 			dir_queue(d);
