@@ -36,7 +36,7 @@ enum {
 };
 
 struct tree_listing {
-	struct list link; /* in persister.waiting_listings, until it starts */
+	struct list link; /* in persister.waiting_listings, if it waits */
 	struct persister *p;
 	uint64_t op, call_ms;
 	bool moves;
@@ -115,6 +115,7 @@ static void dir_end(struct listed_dir *d)
 	free(d->path);
 	free(d);
 	t->running--;
+	storage_bulk(t->storage)->inventories--;
 	listing_advance(t);
 }
 
@@ -185,6 +186,14 @@ static void listing_on_last(struct journal_req *req,
 	listing_free(container_of(req, struct tree_listing, last));
 }
 
+/* With acached.background-requests, a storage's trees share one width. */
+static bool listing_has_room(const struct tree_listing *t)
+{
+	const struct storage_bulk *b = storage_bulk(t->storage);
+
+	return (b->limit ? b->inventories : t->running) < t->width;
+}
+
 static void listing_advance(struct tree_listing *t)
 {
 	struct journal_record record = {
@@ -194,19 +203,24 @@ static void listing_advance(struct tree_listing *t)
 	struct listed_dir *d;
 	struct list *link;
 
-	while (t->running < t->width && listing_is_wanted(t) &&
+	while (listing_is_wanted(t) && listing_has_room(t) &&
 	       (link = list_pop_front(&t->dirs))) {
 		d = list_entry(link, struct listed_dir, link);
 		t->running++;
+		storage_bulk(t->storage)->inventories++;
 		storage_list_target(t->storage, &d->req, d->path, dir_on_page);
 	}
 	if (t->running)
 		return;
-	if (listing_is_wanted(t))
+	if (!listing_is_wanted(t)) {
+		listing_free(t);
+	} else if (list_empty(&t->dirs)) {
 		journal_submit(t->p->o.journal, &record, &t->last,
 			       listing_on_last);
-	else
-		listing_free(t);
+	} else {
+		list_push_back(&t->p->waiting_listings, &t->link);
+		persister_wake_at(t->p, persister_now_ms(t->p) + POLL_MS);
+	}
 }
 
 struct arrival_search {
@@ -239,6 +253,12 @@ static bool listing_start(struct tree_listing *t)
 	struct arrival_search search = { 0 };
 	struct persist_op_view v;
 
+	if (t->storage) { /* It has waited for room. */
+		if (listing_is_wanted(t) && !listing_has_room(t))
+			return false;
+		listing_advance(t);
+		return true;
+	}
 	if (inv.state == INVENTORY_RECLAIMING)
 		return false;
 	t->call_ms = inv.time_ms;

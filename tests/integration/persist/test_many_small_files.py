@@ -135,6 +135,20 @@ def test_commands_that_read_keep_to_the_limit(cluster, s3, command):
     assert 1 < s3.most <= 2 * 3  # The worker's read-ahead has its own limit.
 
 
+def test_many_removed_trees_share_the_limit(cluster, s3):
+    """The leader lists each of them for the versions that it may delete."""
+    for i in range(30):
+        s3.put("t/d%02d/f" % i, b"x")
+    cluster.start(mountpoint=False)
+    cluster.mount_s3("/b", "bucket", s3.endpoint, "--writable",
+                     "--option=acached.background-requests=3")
+    s3.slow, s3.work = ("list",), lambda q: time.sleep(0.05)
+    cluster.fs("rm", "-R", "-f", "/b/t/*")
+    cluster.fs("persist", "/b")
+    assert 0 < s3.most <= 2 * 3  # The worker's checks have their own limit.
+    assert not [key for key in s3.objects if key.endswith("/f")]
+
+
 @pytest.mark.parametrize("path", ["/b/t", "/b/t/*"])
 def test_a_user_who_removes_directories_keeps_to_the_limit(cluster, s3, path):
     """The leader lists each of them, to check the modes in it."""
