@@ -9,10 +9,12 @@
 #include "cli/commands.h"
 #include "cli/process.h"
 
-#define MOUNT_FOLDER                                                    \
-	"FOLDER selects the cluster of an `acached mount`. If nothing " \
-	"selects a cluster, the default is the mount of the working "   \
-	"directory, or your only one."
+#define JOB_FOLDER                                                            \
+	"FOLDER selects one of your jobs or mounts on this node, by its "     \
+	"mountpoint, its state directory or the job's working directory. "    \
+	"If no cluster is named, configured or running, the default is your " \
+	"only one, or the one whose mountpoint you are in. If several fit, "  \
+	"they are listed."
 
 /* ---- text that several commands share ---- */
 
@@ -273,7 +275,7 @@ const struct cli_command cli_admin_commands[] = {
 	  "storages. Prints one line per check, marked ok, warning or problem; "
 	  "the check health has one line per reason. "
 	  "Each warning and problem ends with advice on how to fix it. The "
-	  "command changes nothing.\n" MOUNT_FOLDER,
+	  "command changes nothing.\n" JOB_FOLDER,
 	  "0 if there is no problem (warnings do not count), 1 if there is a "
 	  "problem, 2 on a usage error.",
 	  cli_no_flags, 0, 1, cmd_doctor },
@@ -342,17 +344,19 @@ const struct cli_command cli_admin_commands[] = {
 	  "change lasts until the process exits; to make it permanent, set "
 	  "log.level in the configuration.\n" DEFAULT_TARGETS,
 	  EXIT_PROCESSES, log_level_flags, 0, 0, cmd_log_level },
-	{ "admin", "logs", "",
+	{ "admin", "logs", "[FOLDER]",
 	  "print the latest log lines of running processes",
 	  "Each process keeps the last 128 KiB of its log in memory, so this "
-	  "works wherever the log is written.\n" DEFAULT_TARGETS,
-	  EXIT_PROCESSES, logs_flags, 0, 0, cmd_logs },
-	{ "admin", "metrics", "[NAME]",
+	  "works wherever the log is written.\n" DEFAULT_TARGETS
+	  "\n" JOB_FOLDER,
+	  EXIT_PROCESSES, logs_flags, 0, 1, cmd_logs },
+	{ "admin", "metrics", "[NAME] [FOLDER]",
 	  "print the metrics of running processes",
 	  "Prints the metrics in the Prometheus text format, with a \"# "
 	  "process\" line before those of each process. If you give NAME, only "
-	  "metrics whose names begin with NAME are printed.\n" DEFAULT_TARGETS,
-	  EXIT_PROCESSES, metrics_flags, 0, 1, cmd_metrics },
+	  "metrics whose names begin with NAME are printed.\n" DEFAULT_TARGETS
+	  "\n" JOB_FOLDER,
+	  EXIT_PROCESSES, metrics_flags, 0, 2, cmd_metrics },
 	{ "admin", "quorum", "[info|add|remove|transfer] [MASTER]",
 	  "list, add or remove masters, or change the leader",
 	  "info (the default) shows each master's role, how many journal "
@@ -403,7 +407,7 @@ const struct cli_command cli_admin_commands[] = {
 	  "reasons and their fixes. Then it lists the masters, the ID, state "
 	  "and "
 	  "cache usage of each worker, the leader's version, uptime and "
-	  "counters, and any warnings.\n" MOUNT_FOLDER,
+	  "counters, and any warnings.\n" JOB_FOLDER,
 	  "0 if the leader responded, whatever the verdict, 1 if no leader "
 	  "responded or on another failure, 2 on a usage error, 3 if a live "
 	  "worker "
@@ -489,7 +493,8 @@ const struct cli_command cli_admin_commands[] = {
 	  "that have joined with it. Their connections end within 5 seconds. "
 	  "It cannot be undone.",
 	  NULL, token_flags, 0, 2, cmd_token },
-	{ "admin", "top", "", "monitor reads, cache hits and the busiest files",
+	{ "admin", "top", "[FOLDER]",
+	  "monitor reads, cache hits and the busiest files",
 	  "Shows read rates by source (local cache, another worker or the "
 	  "storage), the percentage of opens that found the file fully cached, "
 	  "requests to S3, and the files that were opened most often in the "
@@ -502,8 +507,8 @@ const struct cli_command cli_admin_commands[] = {
 	  "The other reads and opens are counted by the mountpoints on this "
 	  "host or, if "
 	  "there are none, by the workers. Reads that the kernel serves from "
-	  "its page cache are not counted.",
-	  NULL, top_flags, 0, 0, cmd_top },
+	  "its page cache are not counted.\n" JOB_FOLDER,
+	  NULL, top_flags, 0, 1, cmd_top },
 	{ "admin", "upgrade", "[status|finalize]",
 	  "show or finalize the upgrade of the masters' format",
 	  "Upgraded masters keep writing the format of the previous release, "

@@ -1,13 +1,7 @@
-/* Finds the account's `acached mount`s on this node, for commands that are
- * given no cluster.  It reads only local files, so a frozen mount blocks no
- * call. */
+/* Lists the account's `acached mount`s on this node, from local files. */
 #pragma once
 
 #include "cli/cli.h"
-
-/* This file in the state directory of a job or mount describes it; see
- * cache_describe_job().  Other releases read it to find the mounts. */
-#define SLOT_DESCRIPTION "job.json"
 
 struct own_mount {
 	char *dir; /* its state directory */
@@ -35,10 +29,3 @@ void own_mounts_add(struct own_mounts *all, const char *dir);
 /* Adds those that the mount table or /proc shows. */
 void own_mounts_find(struct own_mounts *all);
 void own_mounts_close(struct own_mounts *all);
-
-/*
- * Points `cli` to the mount of `folder`.  If that is NULL and nothing else
- * selects a cluster, it takes the mount of the working directory, or the only
- * one.  Prints errors, and returns an exit status.
- */
-int own_mounts_select(struct cli *cli, const char *folder);

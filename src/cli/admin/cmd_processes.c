@@ -3,11 +3,14 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/job_choice.h"
 #include "cli/process.h"
 #include "cli/text.h"
 #include "runtime/report/metrics.h"
@@ -123,17 +126,20 @@ static int on_lines(void *arg, const void *reply)
 	return 0;
 }
 
-int cmd_logs(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_logs(struct cli *cli, int argc, char **argv)
 {
 	const char *given = cli_flag_value(cli, 'n');
 	struct round r = { .cli = cli };
 	char *end = NULL;
 	const unsigned long n = given ? strtoul(given, &end, 10) : LINES;
+	int status;
 
 	if (n == 0 || n > UINT32_MAX || (end && *end))
 		return cli_misuse(
 			cli, "--lines %s: expected a number, 1 or more", given);
-	return ask_all(&r, client_log_lines((uint32_t)n), on_lines);
+	status = job_choose(cli, argc ? argv[0] : NULL);
+	return status ? status
+		      : ask_all(&r, client_log_lines((uint32_t)n), on_lines);
 }
 
 static int on_settings(void *arg, const void *reply)
@@ -223,8 +229,9 @@ static int on_metrics(void *arg, const void *reply)
 }
 
 /* Whether a number of ours, who count the same, has such a name. */
-static bool is_metric(const struct round *r)
+static bool is_metric(const char *name)
 {
+	const struct round r = { .name = name };
 	char *text = metrics_text(), *line, *save;
 	bool found = false;
 
@@ -233,17 +240,41 @@ static bool is_metric(const struct round *r)
 		/* Some metrics have no series in this process. */
 		if (strncmp(line, "# TYPE ", 7) == 0)
 			line += 7;
-		found = is_wanted(r, line, strlen(line));
+		found = is_wanted(&r, line, strlen(line));
 	}
 	free(text);
 	return found;
 }
 
+/* Does not wait for a frozen mountpoint. */
+static bool is_folder(const char *word)
+{
+	struct statx st;
+
+	return strchr(word, '/') ||
+	       statx(AT_FDCWD, word, AT_STATX_DONT_SYNC, 0, &st) == 0;
+}
+
 int cmd_metrics(struct cli *cli, int argc, char **argv)
 {
-	struct round r = { .cli = cli, .name = argc ? argv[0] : NULL };
+	struct round r = { .cli = cli };
+	const char *folder = NULL;
+	int status;
 
-	if (!is_metric(&r))
-		return cli_misuse(cli, "no metric name begins with %s", r.name);
-	return ask_all(&r, client_metrics(), on_metrics);
+	for (int i = 0; i < argc; i++) {
+		if (!r.name && is_metric(argv[i]))
+			r.name = argv[i];
+		else if (!folder && is_folder(argv[i]))
+			folder = argv[i];
+		else if (r.name)
+			return cli_misuse(cli,
+					  "%s: no such folder; give at most "
+					  "one NAME and one FOLDER",
+					  argv[i]);
+		else
+			return cli_misuse(cli, "no metric name begins with %s",
+					  argv[i]);
+	}
+	status = job_choose(cli, folder);
+	return status ? status : ask_all(&r, client_metrics(), on_metrics);
 }

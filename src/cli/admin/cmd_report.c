@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "cli/health.h"
-#include "cli/own_mounts.h"
+#include "cli/job_choice.h"
 #include "cli/text.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/system/clock.h"
@@ -232,7 +232,7 @@ int cmd_report(struct cli *cli, int argc, char **argv)
 {
 	struct report report = { .cli = cli };
 	struct cli_health h;
-	int status = own_mounts_select(cli, argc ? argv[0] : NULL);
+	int status = job_choose(cli, argc ? argv[0] : NULL);
 
 	if (status)
 		return status;

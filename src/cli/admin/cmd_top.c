@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "cli/admin/top_mounts.h"
 #include "cli/commands.h"
+#include "cli/job_choice.h"
 #include "cli/sample.h"
 #include "cli/terminal.h"
 #include "cli/text.h"
@@ -402,7 +403,7 @@ static void on_quit(void *arg)
 	loop_uv_stop(cli->loop);
 }
 
-int cmd_top(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_top(struct cli *cli, int argc, char **argv)
 {
 	struct top t = { .cli = cli, .terminal = isatty(fileno(cli->out)) };
 	double interval = 2, count = INFINITY, lines = LINES;
@@ -412,6 +413,8 @@ int cmd_top(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 		rv = take_number(cli, 'n', 1e9, &count);
 	if (!rv)
 		rv = take_number(cli, 'l', MOST_LINES, &lines);
+	if (!rv)
+		rv = job_choose(cli, argc ? argv[0] : NULL);
 	if (rv)
 		return rv;
 	t.interval_ms = (uint64_t)(interval * 1000);

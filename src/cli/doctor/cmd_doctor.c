@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "cli/doctor/doctor.h"
-#include "cli/own_mounts.h"
+#include "cli/job_choice.h"
 #include "cli/text.h"
 #include "runtime/loop/timeout.h"
 
@@ -91,21 +91,26 @@ static unsigned show_health(struct cli *cli, json_t *all,
 
 int cmd_doctor(struct cli *cli, int argc, char **argv)
 {
-	const int status = own_mounts_select(cli, argc ? argv[0] : NULL);
+	const int status = job_choose(cli, argc ? argv[0] : NULL);
 	json_t *all;
 	struct finding f;
 	bool has_leader = false;
 	unsigned bad = 0;
 	size_t i;
 
-	/* The host is checked even if the mount is ambiguous. */
+	/* The host is checked even if the job is ambiguous. */
 	if (status && argc)
 		return status;
 	all = cli->json ? json_array() : NULL;
 	cli->wait_ms = WAIT_MS;
 	for (i = 0; i < ARRAY_SIZE(checks); i++) {
 		f = (struct finding){ 0 };
-		if (has_leader || !needs_leader(&checks[i]))
+		if (status && checks[i].look == doctor_cluster)
+			FOUND(&f, WARN,
+			      "choose one with `acached admin doctor FOLDER`",
+			      "not checked, because you have several mounts or "
+			      "jobs");
+		else if (has_leader || !needs_leader(&checks[i]))
 			checks[i].look(cli, &f);
 		has_leader |= f.leader_answered;
 		bad += show_health(cli, all, &f);

@@ -17,7 +17,6 @@
 #include "runtime/system/proc.h"
 
 #define KILL_STEP_US 5000
-#define STATE_OPTION "--set=state.dir="
 #define FAMILY_MAX   256 /* bounds the cost of a search for a thread */
 
 /* Returns zeros if the process is gone or hidden. */
@@ -162,45 +161,6 @@ uint64_t processes_disk_reads(pid_t top)
 
 	processes_visit(top, thread_add_disk_reads, &sum);
 	return sum;
-}
-
-/* The name is checked before the arguments are read, which blocks while a
- * process hangs in a page fault. */
-static bool processes_is_own_role(pid_t pid)
-{
-	char path[32], name[PROC_NAME_SIZE];
-	struct stat st;
-
-	snprintf(path, sizeof(path), "/proc/%d", (int)pid);
-	return stat(path, &st) == 0 && st.st_uid == geteuid() &&
-	       proc_name(pid, name) &&
-	       fnmatch("acached-@(master|worker)", name, FNM_EXTMATCH) == 0;
-}
-
-void processes_each_state_dir(void (*fn)(void *arg, const char *dir), void *arg)
-{
-	DIR *all = opendir("/proc");
-	char *word = NULL;
-	size_t size = 0;
-	pid_t pid;
-
-	while ((pid = proc_next(all))) {
-		FILE *f = processes_is_own_role(pid)
-				  ? thread_open(pid, pid, "cmdline")
-				  : NULL;
-		bool is_owned = false;
-
-		while (f && getdelim(&word, &size, '\0', f) > 0) {
-			is_owned |= strcmp(word, "--owned") == 0;
-			if (is_owned && !fnmatch(STATE_OPTION "/*", word, 0))
-				fn(arg, word + strlen(STATE_OPTION));
-		}
-		if (f)
-			fclose(f);
-	}
-	free(word);
-	if (all)
-		closedir(all);
 }
 
 /* The ID of a child is not reused before we reap it. */

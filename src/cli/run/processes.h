@@ -24,11 +24,6 @@ bool processes_has_thread(pid_t top, const char *names, char state);
 /* The bytes that the same processes have read from disks, or 0 if unknown. */
 uint64_t processes_disk_reads(pid_t top);
 
-/* Calls `fn` with the state directory of each role that a keeper of this user
- * has started.  It may name one several times. */
-void processes_each_state_dir(void (*fn)(void *arg, const char *dir),
-			      void *arg);
-
 /* Kills and reaps all children, until a subreaper has no descendants left.
  * Spares the session `spared`, unless that is 0. */
 void processes_kill_descendants(pid_t spared);

@@ -9,9 +9,8 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "cli/own_mounts.h"
+#include "cli/own_slots.h"
 #include "cli/run/mount/folder.h"
-#include "cli/run/processes.h"
 #include "cli/run/slots/slot.h"
 #include "launch/local_disk.h"
 #include "launch/node.h"
@@ -229,7 +228,7 @@ struct live_mount *live_mounts_find(const struct run_options *o,
 	}
 	free(defaults);
 	search_mount_table(&s);
-	processes_each_state_dir(search_slot, &s);
+	own_slots_each_in_proc(search_slot, &s);
 	run_words_close(&s.seen);
 	return s.found;
 }

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/own_mounts.h"
+#include "cli/own_slots.h"
 #include "cli/run/slots/remapped.h"
 #include "cli/run/slots/trash.h"
 #include "cli/run/space/limit.h"
@@ -47,6 +48,8 @@ void cache_describe_job(const char *slot, const struct run_options *o)
 	const int fd =
 		open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	json_t *all = json_array(), *writable = json_array(), *job;
+	json_t *points = json_array();
+	char *cwd = o->is_mount ? NULL : getcwd(NULL, 0);
 
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		json_t *uri = cache_string(o->storages[i].ufs);
@@ -54,13 +57,16 @@ void cache_describe_job(const char *slot, const struct run_options *o)
 		if (o->storages[i].writable)
 			json_array_append(writable, uri);
 		json_array_append_new(all, uri);
+		json_array_append_new(points,
+				      cache_string(o->storages[i].mountpoint));
 	}
 	job = json_pack(
-		"{s:o?, s:o?, s:i, s:I, s:o, s:o}", "job",
+		"{s:o?, s:o?, s:i, s:I, s:o, s:o, s:o, s:o*}", "job",
 		name ? cache_string(name) : NULL, "command",
 		o->command && *o->command ? cache_string(*o->command) : NULL,
 		"pid", (int)getppid(), "started", (json_int_t)time(NULL),
-		"storages", all, "writable", writable);
+		"storages", all, "writable", writable, "mountpoints", points,
+		"working_directory", cwd ? cache_string(cwd) : NULL);
 	if (o->is_mount) {
 		json_object_set_new(job, "folder",
 				    cache_string(o->storages->mountpoint));
@@ -72,6 +78,7 @@ void cache_describe_job(const char *slot, const struct run_options *o)
 		close(fd);
 	}
 	json_decref(job);
+	free(cwd);
 	free(path);
 }
 
