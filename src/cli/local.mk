@@ -160,6 +160,7 @@ libcli_a_SOURCES += %D%/run/meeting/meeting_point.c %D%/run/meeting/meeting_poin
 libcli_a_SOURCES += %D%/run/meeting/meeting_room.c %D%/run/meeting/meeting_room.h
 libcli_a_SOURCES += %D%/run/meeting/room_arrival.c %D%/run/meeting/room_private.h
 libcli_a_SOURCES += %D%/run/meeting/room_watch.c %D%/run/meeting/room_watch.h
+libcli_a_SOURCES += %D%/run/meeting/secret_text.c %D%/run/meeting/secret_text.h
 libcli_a_SOURCES += %D%/run/meeting/slurm.c %D%/run/meeting/slurm.h
 libcli_a_SOURCES += %D%/run/mount/cgroup.c %D%/run/mount/cgroup.h
 libcli_a_SOURCES += %D%/run/mount/folder.c %D%/run/mount/folder.h

@@ -307,6 +307,8 @@ static int login_by_token(struct login *l, const struct login_choice *c,
 
 static char *user_keys_field(struct user_keys *keys, const char *name)
 {
+	if (strncmp(name, "export ", strlen("export ")) == 0)
+		name += strlen("export ");
 	if (!strcasecmp(name, "access_key") ||
 	    !strcasecmp(name, "aws_access_key_id"))
 		return keys->access_key;

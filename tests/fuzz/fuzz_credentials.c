@@ -12,6 +12,7 @@
 #include "base/option.h"
 #include "cli/admin/user_keys.h"
 #include "cli/fs/mount_options.h"
+#include "cli/run/meeting/secret_text.h"
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "runtime/report/log.h"
@@ -116,6 +117,17 @@ static void try_login(const char *token_file)
 	login_free(login);
 }
 
+static void try_meeting_secret(const uint8_t *data, size_t size)
+{
+	char *text = mem_strn(size ? (const char *)data : "", size);
+	struct secret_text s;
+	struct err err;
+
+	if (!secret_text_find(&s, text, true, &err))
+		assert(s.line && strlen(s.value) <= size);
+	free(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static const struct cli_command command = { .name = "mount" };
@@ -136,6 +148,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	try_profile(path);
 	try_process(data, size);
 	try_azure(data, size);
+	try_meeting_secret(data, size);
 	try_options(&cli, path);
 	try_user_keys(&cli, path);
 	try_key_ring(path);
@@ -156,6 +169,9 @@ void fuzz_seeds(fuzz_seed_fn give)
 	GIVE_TEXT(give, "options",
 		  "\xef\xbb\xbf# c\r\naws.secretKey=abc  # c\r\numask = 022\r\n"
 		  "\"x.file\"='a'\r\nendpoint=http://u:1/?a=b\r\n");
+	GIVE_TEXT(give, "meeting",
+		  "A='b' # c\n\"ACACHED_MEET_SECRET=d\"\nACACHED_MEET_SECRET = "
+		  "'e'\n");
 	GIVE_TEXT(give, "command", "[default]\ncredential_process=a\\ '\n b'");
 	GIVE_TEXT(give, "output",
 		  "{\"Version\":1,\"AccessKeyId\":\"a\",\"SecretAccessKey\":"

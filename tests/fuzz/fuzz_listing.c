@@ -100,7 +100,7 @@ static void try_hdfs(const char *text)
 	hdfs_error_of_write(text, &err);
 }
 
-static void try_web(char kind, const char *text)
+static void try_web(char kind, const char *text, size_t len)
 {
 	struct web_names names = { 0 };
 	struct ufs_stat st;
@@ -113,7 +113,7 @@ static void try_web(char kind, const char *text)
 	else if (kind == 'd')
 		rv = web_dav_read(&names, text, DIRECTORY_URL, &err);
 	else
-		rv = web_urls_read(&names, text, DIRECTORY_URL, &err);
+		rv = web_urls_read(&names, text, len, DIRECTORY_URL, &err);
 	for (size_t i = 0; !rv && i < names.n; i++) {
 		const struct web_name *n = &names.at[i];
 
@@ -182,7 +182,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	else if (data[0] == 'e')
 		try_event(text, size - 1);
 	else
-		try_web((char)data[0], text);
+		try_web((char)data[0], text, size - 1);
 	free(text);
 	return 0;
 }
@@ -253,7 +253,8 @@ void fuzz_seeds(fuzz_seed_fn give)
 		  "</D:getlastmodified></D:prop><D:status>HTTP/1.1 200 OK"
 		  "</D:status></D:propstat></D:response></D:multistatus>");
 	GIVE_TEXT(give, "urls",
-		  "u# comment\nhttp://host/d/a%20b?x=1\r\nhttps://h/b c/d\n");
+		  "u# comment\nhttp://host/d/a%20b?x=1\r\nhttps://h/b c/d\n"
+		  "\"e\" 'f' # g\nh i.j #k\n");
 	GIVE_TEXT(
 		give, "event",
 		"e{\"Records\":[{\"eventName\":\"ObjectRemoved:Delete\",\"s3\":"

@@ -207,7 +207,7 @@ static void report_skipped(struct report *r, struct term *t)
 
 	snprintf(r->skipped, sizeof(r->skipped),
 		 "some names in a storage are not shown (ufs_names_skipped); "
-		 "the log lists them with the reason; rename those below %s",
+		 "the log lists them with the reason; correct those below %s",
 		 len < 0 ? "/" : path);
 	r->warnings[r->reply.warnings.n++] = str_of(r->skipped);
 }

@@ -14,6 +14,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -27,6 +28,8 @@ enum { READ_SIZE = 16 << 10, LINE_SIZE_MAX = 1 << 20 };
 /* A file that is being read. */
 struct input {
 	int fd;
+	const char *data; /* If set, `size` bytes of it replace `fd`. */
+	size_t size;
 	size_t total; /* bytes read so far */
 	bool at_end;
 	bool is_utf16;
@@ -103,12 +106,23 @@ static int input_convert(struct input *in, struct textfile *f, struct err *err)
 	return 0;
 }
 
+static ssize_t input_fill(struct input *in)
+{
+	size_t n = READ_SIZE - in->len;
+
+	if (!in->data)
+		return read(in->fd, in->raw + in->len, n);
+	n = MIN(n, in->size - in->total);
+	memcpy(in->raw + in->len, in->data + in->total, n);
+	return (ssize_t)n;
+}
+
 /* Appends to `f`.  Reads only once, so that the lines of a pipe are not held
  * back. */
 static int input_read(struct input *in, struct textfile *f, struct err *err)
 {
 	const bool is_start = in->total < 2;
-	const ssize_t n = read(in->fd, in->raw + in->len, READ_SIZE - in->len);
+	const ssize_t n = input_fill(in);
 	int rv;
 
 	if (n < 0)
@@ -169,24 +183,39 @@ static int prepare(struct textfile *f, bool has_lf, struct err *err)
 	return 0;
 }
 
-int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
+static int input_read_all(struct input *in, struct textfile *f, size_t max,
+			  struct err *err)
 {
-	struct input in = { .fd = fd };
 	int rv = 0;
 
 	*f = (struct textfile){ 0 };
-	while (!rv && !in.at_end) {
-		rv = input_read(&in, f, err);
-		if (!rv && in.total > max)
+	if (in->data)
+		reserve(f, in->size + 2 * (size_t)READ_SIZE);
+	while (!rv && !in->at_end) {
+		rv = input_read(in, f, err);
+		if (!rv && in->total > max)
 			rv = err_set(err, -EFBIG, "file is larger than %zu KiB",
 				     max >> 10);
 	}
-	input_end(&in);
+	input_end(in);
 	if (!rv)
 		rv = prepare(f, false, err);
 	if (rv)
 		textfile_close(f);
 	return rv;
+}
+
+int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
+{
+	return input_read_all(&(struct input){ .fd = fd }, f, max, err);
+}
+
+int textfile_copy(struct textfile *f, const char *data, size_t size,
+		  struct err *err)
+{
+	return input_read_all(
+		&(struct input){ .data = size ? data : "", .size = size }, f,
+		size, err);
 }
 
 /* Returns a descriptor, or an error. */

@@ -32,6 +32,9 @@ int textfile_open(struct textfile *f, const char *path, size_t max,
  */
 int textfile_read(struct textfile *f, int fd, size_t max,
 		  struct err *err) MUST_CHECK;
+/* Like textfile_read(), for the bytes of a file that is already in memory. */
+int textfile_copy(struct textfile *f, const char *data, size_t size,
+		  struct err *err) MUST_CHECK;
 /* Also accepts a zeroed struct. */
 void textfile_close(struct textfile *f);
 

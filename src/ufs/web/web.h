@@ -75,6 +75,7 @@ struct web_op {
 	bool for_page; /* This is a stat on behalf of a listing page. */
 	bool reloaded; /* The op has requested a refresh of the catalog. */
 	bool cancelled;
+	unsigned line; /* of the URL in http.list, or 0 */
 
 	/* From the last response. */
 	struct web_attrs attrs;
@@ -112,6 +113,8 @@ static inline struct web_op *web_op_of(struct http_op *http)
 
 struct web_op *web_op_new(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void web_op_set_url(struct web_op *op, const char *url);
+/* The same for a file of the catalog. */
+void web_op_set_listed(struct web_op *op, const struct web_name *file);
 /* Returns the `url` argument for the functions of web_version.h. */
 const char *web_op_list_url(const struct web_op *op);
 /* Returns the Date of the last response, or the local time if it had none. */

@@ -118,12 +118,11 @@ static ssize_t read_list(struct task *t)
 			       err_text(rv));
 	if (rv)
 		return 0;
-	if (strlen(document->at) != document->len)
-		return err_set(err, -EIO, "the list is not a text file");
 	web_attrs_stat(&op->attrs, WEB_BY_ETAG, NULL, st);
 	if (!is_unchanged(op, &st->version, now_s))
 		st->version.len = 0;
-	return web_urls_read(&op->names, document->at, op->web->root, err);
+	return web_urls_read(&op->names, document->at, document->len,
+			     op->web->root, err);
 }
 
 static void refresh_end(struct web_op *op, int rv)

@@ -21,7 +21,7 @@
 #include "ufs/web/web.h"
 
 #define LOG_MODULE "http"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	PAGE = 1000,
@@ -77,6 +77,17 @@ void web_page_cancel(struct web_listing_page *p)
 		web_cancel(&p->op->web->ufs, &p->stats[i]->req);
 }
 
+/* Omits the name of a listed URL, which may be a secret that followed a blank
+ * in its line. */
+static const char *page_stat_reason(const struct page_stat *s)
+{
+	const char *reason = s->req.err.msg, *at;
+
+	while (s->page->op->web->catalog && (at = strstr(reason, ": ")))
+		reason = at + strlen(": ");
+	return reason;
+}
+
 static void page_release(struct web_listing_page *p)
 {
 	struct web_op *op = p->op;
@@ -95,7 +106,7 @@ static void page_release(struct web_listing_page *p)
 			     "the server serves none of the listed URLs; check "
 			     "%s: %s",
 			     op->web->catalog ? "http.list" : "the server",
-			     p->stats[0]->req.err.msg);
+			     page_stat_reason(p->stats[0]));
 	if (!rv) {
 		token = mem_printf("%" PRIu64 "/%s", op->listing, p->last.at);
 		http_op_set_token(&op->http, p->more ? token : NULL);
@@ -106,6 +117,15 @@ static void page_release(struct web_listing_page *p)
 	text_close(&p->last);
 	free(p);
 	http_op_answer(&op->http, rv);
+}
+
+static void page_stat_log_skipped(const struct page_stat *s)
+{
+	if (s->page->op->web->catalog)
+		log_job_warn("a file is skipped", "name skipped",
+			     "error=\"%s\"", page_stat_reason(s));
+	else
+		log_warn("name skipped", "reason=\"%s\"", s->req.err.msg);
 }
 
 static void on_page_stat(struct ufs_req *req, ssize_t rv)
@@ -119,7 +139,7 @@ static void on_page_stat(struct ufs_req *req, ssize_t rv)
 	} else if (rv == -ENOENT) {
 		p->n_dead++;
 		http->req->skipped++;
-		log_warn("name skipped", "reason=\"%s\"", req->err.msg);
+		page_stat_log_skipped(s);
 	} else if (!p->code) {
 		p->code = (int)rv;
 		http->call.err = req->err;
@@ -129,7 +149,7 @@ static void on_page_stat(struct ufs_req *req, ssize_t rv)
 }
 
 static void page_start_stat(struct web_listing_page *p, const char *name,
-			    const char *url)
+			    const struct web_name *file)
 {
 	const struct ufs_req *list = p->op->http.req;
 	struct page_stat *s =
@@ -147,8 +167,8 @@ static void page_start_stat(struct web_listing_page *p, const char *name,
 	p->n_pending++;
 	op = web_op_new(&p->op->web->ufs, &s->req, on_page_stat);
 	op->for_page = true;
-	if (url)
-		web_op_set_url(op, url);
+	if (file->url)
+		web_op_set_listed(op, file);
 	web_stat_fetch(op);
 }
 
@@ -173,7 +193,7 @@ static void page_add(struct web_listing_page *p, const char *path,
 		web_attrs_stat(&n->attrs, p->op->web->trust, NULL, &st);
 		p->has_attrs = true;
 	} else {
-		page_start_stat(p, path, n->url);
+		page_start_stat(p, path, n);
 		return;
 	}
 	http_op_add_entry(&p->op->http, path, len, &st);

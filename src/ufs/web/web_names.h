@@ -15,8 +15,9 @@ enum web_kind {
 };
 
 struct web_name {
-	char *name; /* in a list of URLs it is a whole path */
-	char *url;  /* set only for a list of URLs */
+	char *name;    /* in a list of URLs it is a whole path */
+	char *url;     /* set only for a list of URLs */
+	unsigned line; /* of `url` in that list */
 	enum web_kind kind;
 	struct web_attrs attrs; /* of a WEB_FILE */
 };
@@ -57,6 +58,7 @@ int web_index_read(struct web_names *names, const char *document,
 /* Parses a WebDAV multistatus.  The entry for `url` itself has the name "". */
 int web_dav_read(struct web_names *names, const char *document, const char *url,
 		 struct err *err) MUST_CHECK;
-/* Parses lines of "URL" or "URL PATH".  Duplicate lines are allowed. */
-int web_urls_read(struct web_names *names, const char *document,
+/* Parses lines of "URL" or "URL PATH".  Duplicate lines are allowed.  The
+ * document has `size` bytes, in any form that textfile.h reads. */
+int web_urls_read(struct web_names *names, const char *document, size_t size,
 		  const char *url, struct err *err) MUST_CHECK;

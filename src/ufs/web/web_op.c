@@ -153,6 +153,11 @@ static int web_check(struct http_call *c)
 		return web_catalog_is_known(op) ? WEB_ENOUGH : 0;
 	if (queries_names(op))
 		return 0;
+	if (op->attrs.size < 0 && op->line)
+		return err_set(&c->err, WEB_NO_SIZE,
+			       "the server reports no size for the URL in line "
+			       "%u of http.list",
+			       op->line);
 	if (op->attrs.size < 0)
 		return err_set(&c->err, WEB_NO_SIZE,
 			       "the server does not report the file's size");
@@ -247,6 +252,11 @@ static void on_not_found(struct web_op *op, int status)
 			"check the proxy in front of the web server",
 			status);
 		http_call_retry(c);
+	} else if (op->line) {
+		http_call_end(c,
+			      err_set(&c->err, -ENOENT,
+				      "%d for the URL in line %u of http.list",
+				      status, op->line));
 	} else if (w->catalog) {
 		http_call_end(c,
 			      err_set(&c->err, -ENOENT,
@@ -390,6 +400,12 @@ void web_op_set_url(struct web_op *op, const char *url)
 {
 	text_clear(&op->http.url);
 	text_add(&op->http.url, url);
+}
+
+void web_op_set_listed(struct web_op *op, const struct web_name *file)
+{
+	web_op_set_url(op, file->url);
+	op->line = file->line;
 }
 
 const char *web_op_list_url(const struct web_op *op)

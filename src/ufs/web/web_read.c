@@ -134,7 +134,7 @@ static void read_by_catalog(struct web_op *op)
 		    !web_version_is_at(op->http.req->version, file->url))) {
 		web_catalog_refresh(op, read_by_catalog);
 	} else {
-		web_op_set_url(op, file->url);
+		web_op_set_listed(op, file);
 		read_start(op);
 	}
 }

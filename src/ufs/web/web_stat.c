@@ -74,7 +74,7 @@ static void stat_by_catalog(struct web_op *op)
 	const size_t next = web_names_seek(all, path);
 
 	if (file) {
-		web_op_set_url(op, file->url);
+		web_op_set_listed(op, file);
 		web_stat_fetch(op);
 	} else if (!path[0] || (next < all->n &&
 				web_path_below(all->at[next].name, path))) {

@@ -1,20 +1,32 @@
 /*
  * Parses the list of URLs that the option http.list names, and assigns a path
- * to each URL.  Error messages never quote a URL, because it may be signed.
+ * to each URL.  Error messages never quote a line, because its URL may be
+ * signed.
  */
+#include <ctype.h>
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "base/path.h"
 #include "codec/url.h"
+#include "runtime/config/textfile.h"
 #include "ufs/web/web_names.h"
+
+#define LOG_MODULE "http"
+#include "runtime/report/log_job.h"
+
+#define BLANKS " \t"
+
+enum { EXTENSION_MAX = 12 };
 
 struct url_reader {
 	const char *root;      /* the URL of the mount, with a trailing slash */
 	struct text root_path; /* its decoded path */
-	struct text line, url, url_path, path;
+	struct text url, url_path, path;
+	unsigned doubtful_line; /* the first whose PATH may have a comment */
 };
 
 static bool is_path(const char *path)
@@ -68,27 +80,89 @@ static void name_by_url(struct url_reader *r)
 	text_add(&r->path, r->url_path.at);
 }
 
-/* Returns an error message for the line, or NULL if it is valid. */
-static const char *take_line(struct url_reader *r, struct web_names *names)
+/* Whether the text from `begin` to `end` ends as in "1.jpg". */
+static bool has_extension(const char *begin, const char *end)
 {
-	char *rest;
+	const char *at = end;
 
-	while (r->line.len && strchr(" \t\r", r->line.at[r->line.len - 1]))
-		text_cut(&r->line, r->line.len - 1);
-	rest = r->line.at + strspn(r->line.at, " \t");
-	if (!rest[0] || rest[0] == '#')
+	while (at > begin && isalnum((unsigned char)at[-1]))
+		at--;
+	return at > begin && at[-1] == '.' && at < end &&
+	       end - at <= EXTENSION_MAX;
+}
+
+/* A PATH may contain any character, as in "take #1.wav".  So the # or ; at
+ * `sign` begins a comment only if it follows the URL or a whole file name, and
+ * the text from there on does not look like a name itself. */
+static bool is_comment(const char *path, const char *sign)
+{
+	const char *end = sign;
+
+	while (end > path && strchr(BLANKS, end[-1]))
+		end--;
+	if (end > path && !has_extension(path, end))
+		return false;
+	if (!sign[1] || strchr(BLANKS, sign[1]))
+		return true;
+	return !has_extension(sign, sign + strlen(sign)) &&
+	       (end > path || strpbrk(sign, BLANKS));
+}
+
+/* Returns the PATH in `rest`, the trimmed text after the URL, or "".  Sets
+ * *is_doubtful if a part of it may be meant as a comment. */
+static char *find_path(char *rest, bool *is_doubtful)
+{
+	char *quote = rest[0] && strchr("\"'", rest[0])
+			      ? strchr(rest + 1, rest[0])
+			      : NULL;
+
+	if (quote && strchr("#;", quote[1 + strspn(quote + 1, BLANKS)])) {
+		*quote = '\0';
+		return rest + 1;
+	}
+	for (char *at = rest; (at = strpbrk(at, "#;")); at++) {
+		if (at > rest && !strchr(BLANKS, at[-1]))
+			continue;
+		if (is_comment(rest, at)) {
+			*at = '\0';
+			return textfile_trim(rest);
+		}
+		*is_doubtful = true;
+	}
+	return rest;
+}
+
+/* Returns an error message for the line, or NULL if it is valid. */
+static const char *take_line(struct url_reader *r, struct web_names *names,
+			     char *line, unsigned number)
+{
+	char *rest = textfile_trim(line);
+	char *word = strsep(&rest, BLANKS);
+	const char *path = "";
+	bool is_doubtful = false;
+	struct web_name *name;
+
+	if (!word[0] || word[0] == '#' || strcmp(word, ";") == 0)
 		return NULL;
-	if (!take_url(r, strsep(&rest, " \t")))
-		return "is not an http:// or https:// URL";
-	text_clear(&r->path);
+	if (!take_url(r, textfile_unquote(word)))
+		return "is not an http:// or https:// URL; write URL or URL "
+		       "PATH, with %20 for a space in the URL";
 	if (rest)
-		text_add(&r->path, rest + strspn(rest, " \t"));
+		path = find_path(textfile_trim(rest), &is_doubtful);
+	if (is_doubtful && !r->doubtful_line)
+		r->doubtful_line = number;
+	if (strncmp(path, "./", 2) == 0)
+		path += 2;
+	text_clear(&r->path);
+	if (path[0])
+		text_add(&r->path, path);
 	else
 		name_by_url(r);
 	if (!r->path.len || !is_path(r->path.at))
 		return "needs a relative path after its URL, without . or ..";
-	web_names_add(names, r->path.at, r->path.len, WEB_UNKNOWN)->url =
-		mem_str(r->url.at);
+	name = web_names_add(names, r->path.at, r->path.len, WEB_UNKNOWN);
+	name->url = mem_str(r->url.at);
+	name->line = number;
 	return NULL;
 }
 
@@ -104,39 +178,43 @@ static int check_name_conflicts(const struct web_names *names, struct err *err)
 		    (strcmp(a->name, b->name) == 0 &&
 		     strcmp(a->url, b->url) != 0))
 			return err_set(err, -EIO,
-				       "two URLs map to the name %s; add a "
+				       "lines %u and %u: two URLs map to the "
+				       "same name; add a "
 				       "different path after one of them",
-				       a->name);
+				       MIN(a->line, b->line),
+				       MAX(a->line, b->line));
 	}
 	return 0;
 }
 
-int web_urls_read(struct web_names *names, const char *document,
+int web_urls_read(struct web_names *names, const char *document, size_t size,
 		  const char *url, struct err *err)
 {
 	struct url_reader r = { .root = url };
-	const char *at = document, *wrong = NULL;
-	size_t len, number = 0;
+	const char *wrong = NULL;
+	struct textfile list;
+	unsigned number;
+	char *line;
 
+	if (textfile_copy(&list, document, size, err))
+		return err->code = -EIO;
 	web_link_path(&r.root_path, url);
-	if (strncmp(at, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
-		at += 3;
-	for (; *at && !wrong; at += len + (at[len] == '\n')) {
-		len = strcspn(at, "\n");
-		number++;
-		text_clear(&r.line);
-		text_addn(&r.line, at, len);
-		wrong = take_line(&r, names);
-	}
+	while (!wrong && (line = textfile_line(&list)))
+		wrong = take_line(&r, names, line, list.line);
+	number = list.line;
+	textfile_close(&list);
 	text_close(&r.root_path);
-	text_close(&r.line);
 	text_close(&r.url);
 	text_close(&r.url_path);
 	text_close(&r.path);
 	if (wrong)
-		return err_set(err, -EIO, "line %zu %s", number, wrong);
+		return err_set(err, -EIO, "line %u %s", number, wrong);
 	if (!names->n)
 		return err_set(err, -EIO, "the list contains no URL");
+	if (r.doubtful_line)
+		log_job_warn("http.list", "a name may include a comment",
+			     "error=\"line %u: " TEXTFILE_COMMENT_OR_QUOTE "\"",
+			     r.doubtful_line);
 	web_names_sort(names);
 	return check_name_conflicts(names, err);
 }

@@ -60,7 +60,7 @@ def test_set_changes_only_what_is_given(one):
 def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
     keys = tmp_path / "credentials"
     keys.write_text("[default]\r\naws_access_key_id = MINE\r\n"
-                    "aws_secret_access_key = a/b+c=d:e f\r\n")
+                    "export AWS_SECRET_ACCESS_KEY = a/b+c=d:e f\r\n")
     assert "secret_key" not in one.add_user("own", "--keys", keys)
     assert user_of(one.ready["api.webhdfs"], basic("MINE",
                                                    "a/b+c=d:e f")) == "own"

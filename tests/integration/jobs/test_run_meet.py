@@ -123,7 +123,8 @@ def test_a_name_resolves_late_and_nobody_has_a_rank(site: Site) -> None:
 
 def test_a_secret_is_saved_in_several_ways(site: Site) -> None:
     texts = [SECRET, f"{SECRET[:20]}\r\n{SECRET[20:]}\r\n",
-             f"A=b\nexport ACACHED_MEET_SECRET='{SECRET}'\nC=d\n",
+             f"ACACHED_MEET_SECRET=old\nexport ACACHED_MEET_SECRET='{SECRET}'\n"
+             "OLD_ACACHED_MEET_SECRET=old\n",
              f"# Ann's job\n{SECRET}  # don't share\n; the end\n",
              f"#ACACHED_MEET_SECRET=old\nACACHED_MEET_SECRET='{SECRET}'# x"]
     for n, text in enumerate(texts):

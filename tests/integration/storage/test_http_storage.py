@@ -7,6 +7,7 @@ test_storages.py covers the behaviour of all storages.
 import contextlib
 import os
 import random
+import subprocess
 import tempfile
 import time
 
@@ -310,6 +311,22 @@ def test_a_name_that_gets_another_url_has_changed(nginx, cluster, local):
     nginx.put("c/list", b"2 f\n1 new")
     cluster.fs("ls", "-f", "/m")
     assert walk(bytes(top))[0] == {b"f": b"two", b"new": b"one"}
+
+
+@pytest.mark.parametrize("local", [False, True])
+def test_a_job_reads_a_list_from_windows_and_warns(nginx, cluster, local):
+    nginx.put_all({"w/a": b"a", "w/b": b"b", "w/list": "\r\n".join(
+        ["a # the first", "b #2", "dead?sig= hidden"]).encode("utf-16")})
+    source = nginx.files / "w/list" if local else "list"
+    done = subprocess.run(
+        [cluster.program, "run", "--cache-dir=cache", "--ufs",
+         nginx.uri("closed", "w", "http"), f"--option=http.list={source}",
+         "data", "--", "sh", "-ec", "ls data; cat data/*"], cwd=cluster.dir,
+        env=cluster.env(LC_ALL="C"), capture_output=True, text=True)
+    assert done.stdout == "#2\na\nba", done.stderr
+    assert "line 2: the end of this line looks like a comment" in done.stderr
+    assert "404 for the URL in line 3" in done.stderr
+    assert "hidden" not in done.stderr
 
 
 def test_a_list_is_paged(nginx, driver):

@@ -13,5 +13,7 @@ check_PROGRAMS += %D%/test_meeting
 %C%_test_meeting_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_launcher_facts
 %C%_test_launcher_facts_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_secret_text
+%C%_test_secret_text_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_log_watch
 %C%_test_log_watch_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)

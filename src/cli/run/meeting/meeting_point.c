@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "cli/run/meeting/launcher.h"
 #include "cli/run/meeting/meeting_link.h"
+#include "cli/run/meeting/secret_text.h"
 #include "runtime/config/textfile.h"
 #include "runtime/secrets/crypto.h"
 
@@ -21,7 +22,7 @@
 	"the text from # or ; on is a comment, and not part of the secret; " \
 	"put the secret in quotes to show where it ends"
 
-enum { SECRET_FILE_MAX = 4096, HEX_128_BITS = 32, BASE64_128_BITS = 22 };
+enum { SECRET_FILE_MAX = 64 << 10, HEX_128_BITS = 32, BASE64_128_BITS = 22 };
 
 #define BLANKS " \t\r\n"
 #define UPPER  "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
@@ -35,48 +36,6 @@ static bool point_has_128_bits(const char *s)
 			       s[strspn(s, HEX)] && !s[strspn(s, BASE64)];
 
 	return strlen(s) >= (is_base64 ? BASE64_128_BITS : HEX_128_BITS);
-}
-
-/* Blanks out each comment: a # or ; outside quotes that begins a word, and the
- * rest of its line.  Password generators use these characters too, so a text of
- * one word has no comment.  Returns whether one followed text on its line. */
-static bool point_drop_comments(char *text)
-{
-	bool begins_word = true, follows_text = false, has_cut = false;
-
-	text = textfile_trim(text);
-	if (!strpbrk(text, BLANKS) && !strstr(text, POINT_SECRET_VARIABLE))
-		return false;
-	for (char *at = text; *at; at++) {
-		const bool may_quote = begins_word || at[-1] == '=';
-		char *end = may_quote && strchr("\"'", *at)
-				    ? strchr(at + 1, *at)
-				    : NULL;
-
-		if (begins_word && strchr("#;", *at)) {
-			memset(at, ' ', strcspn(at, "\r\n"));
-			has_cut |= follows_text;
-		}
-		begins_word = end || strchr(BLANKS, *at);
-		if (!strchr(" \t", *at))
-			follows_text = !strchr("\r\n", *at);
-		if (end)
-			at = end;
-	}
-	return has_cut;
-}
-
-/* A file may assign the variable. */
-static char *point_find_value(char *text)
-{
-	static const char assignment[] = POINT_SECRET_VARIABLE "=";
-	char *at = strstr(text, assignment);
-
-	if (at) {
-		text = at + strlen(assignment);
-		text[strcspn(text, "\r\n")] = '\0';
-	}
-	return textfile_trim(text);
 }
 
 /* Tools wrap long secrets into lines. */
@@ -93,36 +52,40 @@ static const char *point_bare_secret(char *value)
 }
 
 static int point_take_secret(struct meeting_point *p, char *value,
-			     const char *source, struct err *err)
+			     struct err *err)
 {
 	static const uint8_t salt[SECRET_KEY_LEN];
 	const char *secret = point_bare_secret(value);
 
 	if (!point_has_128_bits(secret))
-		return err_set(err, -EINVAL,
-			       "%s: the secret has fewer than 128 "
-			       "bits; " SECRET_ADVICE,
-			       source);
+		return err_set(
+			err, -EINVAL,
+			"the secret has fewer than 128 bits; " SECRET_ADVICE);
 	secret_mac(salt, secret, strlen(secret), p->secret);
 	return 0;
 }
 
-/* Only a file has comments.  Unless the secret is quoted, or is hex or base64,
- * a comment on its line may be the rest of a passphrase. */
+/* Unless the secret is quoted, or is hex or base64, a comment on its line may
+ * be the rest of a passphrase. */
 static int point_take_file(struct meeting_point *p, char *text,
 			   const struct launcher_options *o, struct err *err)
 {
-	const bool has_cut = point_drop_comments(text);
-	char *value = point_find_value(text);
+	struct secret_text s;
 	struct err why;
+	int rv = secret_text_find(&s, text, true, err);
 
-	if (has_cut && o->warn && !strchr("\"'", *value) &&
-	    (value[strspn(value, BASE64 "\r\n")] ||
-	     !point_has_128_bits(value))) {
-		err_set(&why, -EINVAL, "%s: " CUT_WARNING, o->secret_file);
+	if (rv)
+		return err_wrap(err, rv, "%s", o->secret_file);
+	if (s.has_cut && o->warn && !strchr("\"'", *s.value) &&
+	    (s.value[strspn(s.value, BASE64 "\r\n")] ||
+	     !point_has_128_bits(s.value))) {
+		err_set(&why, -EINVAL, "%s: line %u: " CUT_WARNING,
+			o->secret_file, s.line);
 		o->warn(o->owner, why.msg);
 	}
-	return point_take_secret(p, value, o->secret_file, err);
+	rv = point_take_secret(p, s.value, err);
+	return rv ? err_wrap(err, rv, "%s: line %u", o->secret_file, s.line)
+		  : 0;
 }
 
 /* --meet-secret is an abbreviation, and invites the secret as its value. */
@@ -167,6 +130,7 @@ static int point_load_secret(struct meeting_point *p,
 			     const struct launcher_options *o, struct err *err)
 {
 	const char *value = getenv(POINT_SECRET_VARIABLE);
+	struct secret_text s;
 	char *copy;
 	int rv;
 
@@ -176,11 +140,12 @@ static int point_load_secret(struct meeting_point *p,
 		return err_set(err, -EINVAL,
 			       "--meet needs a secret; " SECRET_ADVICE);
 	copy = mem_str(value);
-	rv = point_take_secret(p, point_find_value(copy), POINT_SECRET_VARIABLE,
-			       err);
+	rv = secret_text_find(&s, copy, false, err);
+	if (!rv)
+		rv = point_take_secret(p, s.value, err);
 	secret_wipe(copy, strlen(value));
 	free(copy);
-	return rv;
+	return rv ? err_wrap(err, rv, POINT_SECRET_VARIABLE) : 0;
 }
 
 int point_load(struct meeting_point *p, const struct launcher_options *o,

@@ -18,6 +18,12 @@ static int index_read(struct web_names *names, const char *document,
 	return web_index_read(names, document, url, "Other,,Index of", err);
 }
 
+static int urls_read(struct web_names *names, const char *document,
+		     const char *url, struct err *err)
+{
+	return web_urls_read(names, document, strlen(document), url, err);
+}
+
 /* Also parses every prefix of the document, to let sanitizers find overruns. */
 static void assert_names(reader_fn reader, const char *document,
 			 const char *wanted)
@@ -120,18 +126,45 @@ static void propfind_responses_are_parsed(void **state ATTR_UNUSED)
 static void urls_are_named_without_their_secrets(void **state ATTR_UNUSED)
 {
 	assert_names(
-		web_urls_read,
+		urls_read,
 		"\xef\xbb\xbf# c\n\n ./\xc3\xbc \r\n/x  p q\nhttps://u:p@i/y?s",
 		"i/y=https://u:p@i/y?s;p q=http://h/x;\xc3\xbc=" URL "%C3%BC;");
-	assert_refused(web_urls_read, "", "no URL");
-	assert_refused(web_urls_read, "a\nfile:///b", "line 2");
-	assert_refused(web_urls_read, "<html>", "line 1");
-	assert_refused(web_urls_read, "../a", "relative path");
-	assert_refused(web_urls_read, "a /b", "relative path");
-	assert_refused(web_urls_read, "a?1\na?2", "the name a;");
-	assert_refused(web_urls_read, "a\na.b\na/b", "the name a;");
+	assert_refused(urls_read, "", "no URL");
+	assert_refused(urls_read, "a\nfile:///b", "line 2");
+	assert_refused(urls_read, "<html>", "line 1");
+	assert_refused(urls_read, "../a", "relative path");
+	assert_refused(urls_read, "a /b", "relative path");
+	assert_refused(urls_read, "a?1\na?2", "lines 1 and 2");
+	assert_refused(urls_read, "a\na.b\na/b", "lines 1 and 3");
 }
 
-TEST_MAIN(TEST(only_links_into_the_directory_count), TEST(nginx_json_has_sizes),
+static void comments_are_told_from_paths(void **state ATTR_UNUSED)
+{
+	static const char *const lines[][2] = {
+		{ "u # the first", "u" },
+		{ "u\t; see v.jpg", "u" },
+		{ "u #the first", "u" },
+		{ "u a b.jpg # was c.jpg", "a b.jpg" },
+		{ "u a #1.jpg #first", "a #1.jpg" },
+		{ "u #1", "#1" },
+		{ "u #1 cat.jpg", "#1 cat.jpg" },
+		{ "u a # b.jpg", "a # b.jpg" },
+		{ "u a#b;c", "a#b;c" },
+		{ "u 'n' roll", "'n' roll" },
+		{ "u ./a", "a" },
+		{ "\"u\"\t\"a.b # c\" # d", "a.b # c" },
+		{ "; a\r\xc2\xa0u\xc2\xa0\r", "u" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(lines); i++) {
+		char *wanted = mem_printf("%s=%su;", lines[i][1], URL);
+
+		assert_names(urls_read, lines[i][0], wanted);
+		free(wanted);
+	}
+}
+
+TEST_MAIN(TEST(comments_are_told_from_paths),
+	  TEST(only_links_into_the_directory_count), TEST(nginx_json_has_sizes),
 	  TEST(propfind_responses_are_parsed),
 	  TEST(urls_are_named_without_their_secrets))
