@@ -118,8 +118,8 @@ static const struct cli_flag flags[] = {
 	  "the IDs. Give the same --cache-dir as those runs" },
 	{ OPT_LAUNCHER, "launcher", "auto",
 	  "take the rank, the size and the job's name from Open MPI, MPICH, "
-	  "torchrun, Accelerate, Lightning, Kubeflow or SkyPilot, unless "
-	  "options give them" },
+	  "torchrun, Accelerate, Lightning, DeepSpeed, Kubeflow or SkyPilot, "
+	  "unless options give them" },
 	{ OPT_MEET, "meet", "HOST[:PORT]",
 	  "meet at the host of rank 0 (default port: 29300), without a shared "
 	  "directory; the HOST auto is the launcher's address of rank 0. It "

@@ -352,6 +352,42 @@ def test_the_launcher_gives_the_place(site: Site, name: str,
     assert "further ranks" not in finish(launch(site, name, options), 2)
 
 
+ACCELERATE = "accelerate launch --num_machines 2 --main_process_ip node1"
+
+
+def stand_in(site: Site, host: int, options: str, command: str) -> Process:
+    """Runs a launcher's command, whose program does nothing."""
+    name, *words = command.split()
+    if not (site.dir / name).exists():
+        (site.dir / name).symlink_to("/bin/true")
+    (site.dir / "hosts").write_text("node1 slots=8\nnode2 slots=8\n")
+    return Process(site, host, [site.program, "run", *options.split(),
+                                *storage(site), "--", "../" + name, *words])
+
+
+@pytest.mark.parametrize("options, command", [
+    ("--meet node1", ACCELERATE + " --rdzv_backend c10d --machine_rank 0"),
+    ("--meet node2 --size 2",
+     "torchrun --nnodes 2 --rdzv_backend c10d --node_rank 0"),
+    ("--meet auto",
+     "deepspeed -H ../hosts --no_ssh --node_rank @ --master_addr node1")])
+def test_a_rank_counts_only_if_the_launcher_uses_it(site: Site, options: str,
+                                                    command: str) -> None:
+    out = finish([stand_in(site, n, options, command.replace("@", str(n)))
+                  for n in (1, 0)], 2)
+    assert "ssh" not in out
+
+
+@pytest.mark.parametrize("options, command, status", [
+    ("", "deepspeed --hostfile ../hosts", 2),
+    ("--read-only", "deepspeed --hostfile ../hosts", 0),
+    ("--meet node1 --timeout 1s", ACCELERATE + " --use_deepspeed", 125)])
+def test_the_ssh_mode_of_deepspeed_causes_a_warning(
+        site: Site, options: str, command: str, status: int) -> None:
+    out = stand_in(site, 0, options, command).finish(status)
+    assert out.count("--no_ssh") == 1 and "FIRST_HOST" not in out
+
+
 @pytest.mark.parametrize("name", ["open-mpi", "workers", "kubeflow"])
 def test_each_rank_refuses_a_cluster_of_its_own(site: Site, name: str) -> None:
     host = "auto" if "MASTER_ADDR" in LAUNCHERS[name] else "FIRST_HOST"

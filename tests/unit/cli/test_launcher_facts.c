@@ -144,6 +144,74 @@ static void lightning_has_variables_and_a_command(void **state ATTR_UNUSED)
 		"1/2 a .29400");
 }
 
+static void deepspeed_has_options_and_hosts(void **state ATTR_UNUSED)
+{
+	static const struct {
+		const char *options, *want;
+		bool uses_ssh;
+	} rows[] = {
+		{ "--no_ssh --node_rank=1 --master_addr a t", "1/3 a .29500",
+		  false },
+		{ "--num_nodes 2 --no_ssh t --node_rank 1", "/2  .29500",
+		  false },
+		{ "--num_nodes 9 --no_ssh_check t --no_ssh", "/3  .29500",
+		  true },
+		{ "-i a@ab:0,1 --master_port 5 t", "/2  .5", true },
+		{ "--exclude ab@b:0 t", "/2  .29500", true },
+		{ "--include b t", "/  ", false },
+		{ "--num_nodes 1 t", "/  ", false },
+	};
+	const int fd = memfd_create("hosts", MFD_CLOEXEC);
+	struct launcher_facts f;
+	char line[128];
+
+	dprintf(fd, "# c slots=8\na slots=8\n\n ab slots=8\r\nb slots=8");
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		snprintf(line, sizeof(line), "deepspeed %s /proc/self/fd/%d %s",
+			 i % 2 ? "-H" : "--hostfile", fd, rows[i].options);
+		assert_facts(line, rows[i].want);
+		find(&f, line, 0);
+		assert_int_equal(f.ignores_rank, rows[i].uses_ssh);
+	}
+	assert_facts("t --strategy deepspeed --num_nodes 2", "/  ");
+	close(fd);
+}
+
+#define ACCELERATE "accelerate launch --num_machines 2 "
+
+static void some_ranks_are_ignored(void **state ATTR_UNUSED)
+{
+	static const struct {
+		const char *line;
+		bool is_ignored;
+	} rows[] = {
+		{ "torchrun --nnodes 2 --node_rank 1 t", false },
+		{ "torchrun --nnodes 2 --rdzv-backend etcd t", true },
+		{ KUBEFLOW "PET_RDZV_BACKEND=c10d torchrun t", true },
+		{ ACCELERATE "--multi_gpu t", false },
+		{ ACCELERATE "--rdzv_backend c10d t", true },
+		{ ACCELERATE "--cpu t", true },
+		{ ACCELERATE "--use_deepspeed t", true },
+		{ ACCELERATE "--use_deepspeed --deepspeed_multinode_launcher "
+			     "nossh t",
+		  false },
+		{ "RANK=0 WORLD_SIZE=2 t", false },
+		{ "RANK=0 WORLD_SIZE=2 " ACCELERATE "t", false },
+		{ "RANK=0 WORLD_SIZE=2 " ACCELERATE "--machine_rank 1 t",
+		  true },
+		{ "RANK=0 WORLD_SIZE=2 " ACCELERATE "--rdzv_backend c10d t",
+		  true },
+		{ SKYPILOT "torchrun --nnodes 3 --rdzv_backend c10d t", false },
+	};
+	struct launcher_facts f;
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+		find(&f, rows[i].line, 0);
+		if (f.ignores_rank != rows[i].is_ignored)
+			fail_msg("%s", rows[i].line);
+	}
+}
+
 static bool has_ranks(const char *script)
 {
 	char *command[] = { mem_str(script), NULL };
@@ -202,7 +270,8 @@ static void only_known_launchers_show_ranks_outside(void **state ATTR_UNUSED)
 		{ "NODE_RANK=1 WORLD_SIZE=8 t", 1, OUTSIDE_SHOWN },
 		{ "NODE_RANK=0 LOCAL_RANK=0 WORLD_SIZE=8 t", 1, OUTSIDE_SHOWN },
 		{ "NODE_RANK=0 t --trainer.num_nodes=2", 1, OUTSIDE_SHOWN },
-		{ "deepspeed --no_ssh --num_nodes 2 t", 1, OUTSIDE_GUESSED },
+		{ "deepspeed --no_ssh --num_nodes 2 t", 1, OUTSIDE_SHOWN },
+		{ "deepspeed --num_nodes 2 t", 1, OUTSIDE_GUESSED },
 		{ "tune run --nnodes=1:4 t", 1, OUTSIDE_GUESSED },
 		{ "tune run --nnodes 1 t", 1, OUTSIDE_NONE },
 		{ "t trainer.num_nodes=2", 1, OUTSIDE_GUESSED },
@@ -242,6 +311,7 @@ TEST_MAIN(TEST(each_launcher_is_understood),
 	  TEST(the_innermost_launcher_counts),
 	  TEST(accelerate_has_options_and_a_file),
 	  TEST(lightning_has_variables_and_a_command),
+	  TEST(deepspeed_has_options_and_hosts), TEST(some_ranks_are_ignored),
 	  TEST(torchrun_has_many_spellings), TEST(scripts_show_further_nodes),
 	  TEST(only_known_launchers_show_ranks_outside),
 	  TEST(a_file_of_hosts_shows_ranks_outside))

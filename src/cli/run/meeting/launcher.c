@@ -25,6 +25,11 @@
 #include "runtime/system/proc.h"
 
 #define TASKS_MAX 65536
+#define SSH_MODE_WARNING                                                       \
+	"DeepSpeed's ssh mode starts the ranks outside `acached run`, where "  \
+	"they may use the bare directory; start `acached run --meet auto` on " \
+	"each node, and give DeepSpeed --no_ssh and --node_rank, or "          \
+	"Accelerate --deepspeed_multinode_launcher standard"
 
 const char *launcher_variable(const char *name)
 {
@@ -272,8 +277,6 @@ static int launcher_from_options(struct launcher *l,
 static int launcher_take_place(struct launcher_options *o,
 			       const struct launcher_facts *f, struct err *err)
 {
-	const bool uses_host = o->meet && strncmp(o->meet, "auto", 4) == 0 &&
-			       strchr(":", o->meet[4]);
 	unsigned size, rank;
 
 	if (!o->size && !*f->size)
@@ -296,7 +299,7 @@ static int launcher_take_place(struct launcher_options *o,
 		o->size = f->size;
 	if (o->rank || !launcher_number(o->size, TASKS_MAX, &size) || size < 2)
 		return 0;
-	if (o->meet && (!*f->rank || (uses_host && f->host_has_any_rank)))
+	if (o->meet && (!*f->rank || f->ignores_rank))
 		return 0;
 	if (!*f->rank)
 		return err_set(err, -EINVAL,
@@ -380,6 +383,9 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 	launcher_invent_job(out);
 	if (launcher_check_options(o, err))
 		return -EINVAL;
+	if (o->warn && !(o->size && strcmp(o->size, "1") == 0) &&
+	    facts_show_ssh_mode(o->command))
+		o->warn(o->owner, SSH_MODE_WARNING);
 	if (o->is_auto || o->meet) {
 		const int rv = launcher_from_facts(out, o, err);
 
@@ -431,7 +437,10 @@ int launcher_check_ranks(const struct launcher *l,
 	outside = facts_find_outside(&f, o->command, l->tasks);
 	if (outside == OUTSIDE_NONE)
 		return 0;
-	launcher_advise(l, &f, advice, sizeof(advice));
+	if (facts_show_ssh_mode(o->command))
+		snprintf(advice, sizeof(advice), "Do not use the ssh mode");
+	else
+		launcher_advise(l, &f, advice, sizeof(advice));
 	err_set(err, -EINVAL,
 		"%s %s further ranks outside this cluster, so a checkpoint "
 		"that several ranks write could be stored incomplete. %s. If "

@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "cli/run/meeting/launcher.h"
 
-enum { SCRIPT_MAX = 65536 };
+enum { SCRIPT_MAX = 65536, HOST_FILE_MAX = 1 << 20 };
 
 #define NODE_COUNT \
 	"@(--|*.)@(nnodes|@(n|num|number?of)[-_]@(nodes|machines|hosts))"
@@ -44,6 +44,11 @@ static const struct program {
 	{ "a Lightning command", "?(*/)fabric", "run", "", "--num[-_]nodes" },
 	{ "an mpirun command", "?(*/)@(mpirun|mpiexec|orterun)?(.*)", "", "",
 	  HOST_FILE },
+	{ "a DeepSpeed command",
+	  "@(?(*/)@(deepspeed?(.pt)|ds)|?(-m)deepspeed.launcher.runner)", "",
+	  "@(-q|--@(quiet|module|no_*|force_multi|save_pid|elastic_training|"
+	  "bind_cores_to_rank))",
+	  "@(--num_nodes|" HOST_FILE ")" },
 	{ "a command with NODE_RANK", "NODE_RANK", "", "",
 	  "@(WORLD_SIZE|*num[-_]nodes)" },
 	{ NODE_COUNT_PHRASE, "*", "", "", NODE_COUNT },
@@ -73,19 +78,23 @@ struct launcher_command launcher_command_find(enum launcher_program program,
 
 /* ---- options ---- */
 
-/* Each program accepts underscores.  Only torchrun accepts abbreviations, and
- * it refuses ambiguous ones. */
+/* Each program accepts underscores.  Only torchrun and DeepSpeed accept
+ * abbreviations, and they refuse ambiguous ones.  A name such as "H" is that of
+ * a short option. */
 static bool command_is_option(const struct launcher_command *c,
 			      const char *word, const char *name)
 {
 	const size_t len = strcspn(word, "=");
 
+	if (!name[1])
+		return len == 2 && word[1] == *name;
 	if (len < 4 || strncmp(word, "--", 2) != 0)
 		return false;
 	for (size_t i = 2; i < len; i++)
 		if ((word[i] == '_' ? '-' : word[i]) != name[i - 2])
 			return false;
-	return c->program == PROGRAM_TORCHRUN || !name[len - 2];
+	return c->program == PROGRAM_TORCHRUN ||
+	       c->program == PROGRAM_DEEPSPEED || !name[len - 2];
 }
 
 /* Returns NULL unless the option is given.  A switch has the value "". */
@@ -112,6 +121,11 @@ static const char *command_argument(const struct launcher_command *c,
 			found = value ? value : "";
 	}
 	return found;
+}
+
+bool launcher_command_has(const struct launcher_command *c, const char *name)
+{
+	return command_argument(c, name);
 }
 
 static const char *torchrun_variable(const char *name)
@@ -209,6 +223,46 @@ static bool hosts_in_file_are_several(const char *path)
 	several = hosts_are_several(text, "\n");
 	free(text);
 	return several;
+}
+
+/* Whether a filter such as "a@b:0,2" names the host, followed by one of `ends`.
+ */
+static bool deepspeed_filter_has(const char *filter, const char *host,
+				 const char *ends)
+{
+	const size_t len = strlen(host);
+
+	for (const char *at = filter; (at = strstr(at, host)); at++)
+		if ((at == filter || at[-1] == '@') && strchr(ends, at[len]))
+			return true;
+	return false;
+}
+
+static const char *deepspeed_option(struct launcher_command *c,
+				    const char *name, const char *letter,
+				    const char *fallback)
+{
+	return launcher_command_option(
+		c, name, launcher_command_option(c, letter, fallback));
+}
+
+/* A host whose slots are excluded one by one still counts. */
+unsigned launcher_command_count_hosts(struct launcher_command *c)
+{
+	const char *included = deepspeed_option(c, "include", "i", NULL);
+	const char *excluded = deepspeed_option(c, "exclude", "e", "");
+	char *text = mem_alloc(HOST_FILE_MAX), *rest = text, *line, host[256];
+	unsigned n = 0;
+
+	launcher_read(deepspeed_option(c, "hostfile", "H", "/job/hostfile"),
+		      text, HOST_FILE_MAX);
+	while ((line = strsep(&rest, "\n")))
+		n += sscanf(line, "%255s", host) == 1 && *host != '#' &&
+		     (!included ||
+		      deepspeed_filter_has(included, host, "@:")) &&
+		     !deepspeed_filter_has(excluded, host, "@");
+	free(text);
+	return n;
 }
 
 /* Returns the value in "NAME=VALUE" or "NAME VALUE", or NULL. */

@@ -8,6 +8,7 @@ enum launcher_program {
 	PROGRAM_ACCELERATE, /* accelerate launch */
 	PROGRAM_FABRIC,     /* fabric run, of Lightning */
 	PROGRAM_MPIRUN,
+	PROGRAM_DEEPSPEED,
 };
 
 #define LAUNCHER_VALUE_SIZE 256
@@ -27,6 +28,13 @@ struct launcher_command launcher_command_find(enum launcher_program program,
  * configuration file.  The result is valid until the next call. */
 const char *launcher_command_option(struct launcher_command *c,
 				    const char *name, const char *fallback);
+
+/* Whether an option without a value, such as "no-ssh", is an argument. */
+bool launcher_command_has(const struct launcher_command *c, const char *name);
+
+/* Counts the hosts that DeepSpeed's arguments select from its host file.
+ * Returns 0 if that file cannot be read. */
+unsigned launcher_command_count_hosts(struct launcher_command *c);
 
 /* Whether mpirun's arguments name several hosts, in a list or in a file.
  * `args` may be NULL. */

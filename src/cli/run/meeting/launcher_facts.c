@@ -154,7 +154,7 @@ static bool facts_of_torchrun_node(struct launcher_facts *f,
 	if (!size)
 		return false;
 	f->name = c->args ? "torchrun" : "Kubeflow";
-	f->host_has_any_rank = !is_static;
+	f->ignores_rank = !is_static;
 	FACT(f->size, "%s", size);
 	if (sscanf(size, "%u:%u", &min, &max) == 2 && min == max)
 		FACT(f->size, "%u", min);
@@ -164,6 +164,43 @@ static bool facts_of_torchrun_node(struct launcher_facts *f,
 		     c->args && is_static ? "0" : launcher_variable("RANK")));
 	facts_take_endpoint(f, c);
 	return true;
+}
+
+/* Returns how `accelerate launch` starts DeepSpeed, or NULL if it does not.
+ * "standard" is through torchrun. */
+static const char *facts_accelerate_deepspeed(struct launcher_command *c)
+{
+	const char *type = launcher_command_option(c, "distributed-type", "");
+
+	if (launcher_command_has(c, "multi-gpu") ||
+	    launcher_command_has(c, "use-fsdp") ||
+	    launcher_command_has(c, "use-megatron-lm") ||
+	    launcher_command_has(c, "cpu"))
+		type = "";
+	if (!launcher_command_has(c, "use-deepspeed") &&
+	    strcmp(type, "DEEPSPEED") != 0)
+		return NULL;
+	return launcher_command_option(c, "deepspeed-multinode-launcher",
+				       "pdsh");
+}
+
+static bool facts_accelerate_uses_ssh(struct launcher_command *c)
+{
+	const char *how = facts_accelerate_deepspeed(c);
+
+	return how && strcmp(how, "standard") != 0 && strcmp(how, "nossh") != 0;
+}
+
+/* It passes --machine_rank only to torchrun, and to DeepSpeed without ssh.  On
+ * CPUs, the script takes its rank from the environment. */
+static bool facts_accelerate_ignores_rank(struct launcher_command *c)
+{
+	return strcmp(launcher_command_option(c, "rdzv-backend", "static"),
+		      "static") != 0 ||
+	       launcher_command_has(c, "cpu") ||
+	       strcmp(launcher_command_option(c, "distributed-type", ""),
+		      "MULTI_CPU") == 0 ||
+	       facts_accelerate_uses_ssh(c);
 }
 
 /* Each machine has one task, whose command is `accelerate launch`. */
@@ -176,9 +213,7 @@ static bool facts_of_accelerate(struct launcher_facts *f, char *const *command)
 		return false;
 	f->name = "Accelerate";
 	f->yields_to_options = true;
-	f->host_has_any_rank =
-		strcmp(launcher_command_option(&c, "rdzv-backend", "static"),
-		       "static") != 0;
+	f->ignores_rank = facts_accelerate_ignores_rank(&c);
 	FACT(f->size, "%s", launcher_command_option(&c, "num-machines", ""));
 	FACT(f->rank, "%s", launcher_command_option(&c, "machine-rank", "0"));
 	FACT(f->host, "%s", launcher_command_option(&c, "main-process-ip", ""));
@@ -200,6 +235,53 @@ static bool facts_of_fabric(struct launcher_facts *f, char *const *command)
 	FACT(f->rank, "%s", launcher_command_option(&c, "node-rank", "0"));
 	FACT(f->host, "%s", launcher_command_option(&c, "main-address", ""));
 	FACT(f->job, ".%s", launcher_command_option(&c, "main-port", "29400"));
+	return true;
+}
+
+/* Each node has one task, whose command is `deepspeed --no_ssh`.  Without that
+ * option, DeepSpeed ignores --node_rank. */
+static bool facts_of_deepspeed(struct launcher_facts *f, char *const *command)
+{
+	struct launcher_command c =
+		launcher_command_find(PROGRAM_DEEPSPEED, command);
+	const bool uses_ssh = !launcher_command_has(&c, "no-ssh");
+	long nodes, hosts;
+
+	if (!c.args)
+		return false;
+	nodes = strtol(launcher_command_option(&c, "num-nodes", ""), NULL, 10);
+	hosts = launcher_command_count_hosts(&c);
+	if (nodes <= 0 || (hosts && hosts < nodes))
+		nodes = hosts;
+	/* Other programs have the word as an argument, but no host file. */
+	if (nodes < 2 || (!hosts && uses_ssh))
+		return false;
+	f->name = "DeepSpeed";
+	f->ignores_rank = uses_ssh;
+	f->yields_to_options = true;
+	FACT(f->size, "%ld", nodes);
+	FACT(f->rank, "%s", launcher_command_option(&c, "node-rank", ""));
+	FACT(f->host, "%s", launcher_command_option(&c, "master-addr", ""));
+	FACT(f->job, ".%s",
+	     launcher_command_option(&c, "master-port", "29500"));
+	return true;
+}
+
+/* These programs replace RANK, so it counts only if they agree with it. */
+static bool facts_of_command_or_environment(struct launcher_facts *f,
+					    char *const *command)
+{
+	struct launcher_facts inner = { 0 };
+	const bool has_inner = facts_of_accelerate(&inner, command) ||
+			       facts_of_fabric(&inner, command) ||
+			       facts_of_deepspeed(&inner, command);
+
+	if (!facts_of_environment(f)) {
+		*f = inner;
+		return has_inner;
+	}
+	f->ignores_rank = has_inner && (inner.ignores_rank ||
+					strcmp(inner.rank, f->rank) != 0);
 	return true;
 }
 
@@ -255,9 +337,8 @@ static bool facts_of_any(struct launcher_facts *f, char *const *command)
 	return facts_of_torchrun_worker(f) || facts_of_open_mpi(f) ||
 	       facts_of_mpich(f) || (!is_single && facts_of_slurm(f)) ||
 	       facts_of_skypilot(f) || facts_of_torchrun_node(f, &torchrun) ||
-	       facts_of_environment(f) || facts_of_accelerate(f, command) ||
-	       facts_of_fabric(f, command) || facts_of_lightning(f, command) ||
-	       facts_of_slurm(f);
+	       facts_of_command_or_environment(f, command) ||
+	       facts_of_lightning(f, command) || facts_of_slurm(f);
 }
 
 /* Each of these programs defaults to one node. */
@@ -286,6 +367,17 @@ void facts_find(struct launcher_facts *f, char *const *command)
 
 /* ---- ranks outside the cluster ---- */
 
+bool facts_show_ssh_mode(char *const *command)
+{
+	struct launcher_command c =
+		launcher_command_find(PROGRAM_ACCELERATE, command);
+	struct launcher_facts f = { 0 };
+
+	if (facts_of_accelerate(&f, command))
+		return facts_accelerate_uses_ssh(&c);
+	return facts_of_deepspeed(&f, command) && f.ignores_rank;
+}
+
 /* Whether the job in *f has more than `tasks`, or may grow beyond that.  If
  * not, this clears *f for the next launcher. */
 static bool facts_exceed(struct launcher_facts *f, unsigned tasks)
@@ -313,7 +405,8 @@ static bool facts_of_larger_job(struct launcher_facts *f, char *const *command,
 	       (facts_of_torchrun_node(f, &torchrun) &&
 		facts_exceed(f, tasks)) ||
 	       (facts_of_accelerate(f, command) && facts_exceed(f, tasks)) ||
-	       (facts_of_fabric(f, command) && facts_exceed(f, tasks));
+	       (facts_of_fabric(f, command) && facts_exceed(f, tasks)) ||
+	       (facts_of_deepspeed(f, command) && facts_exceed(f, tasks));
 }
 
 /* WORLD_SIZE may count the processes that one task will start, so torchrun's

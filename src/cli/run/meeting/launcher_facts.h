@@ -14,8 +14,10 @@ struct launcher_facts {
 	char job[512]; /* unique among the jobs that have this `host` */
 	/* That of rank 0.  The tasks may spell it differently. */
 	char host[256];
-	bool job_is_global;     /* `job` is unique even without the host. */
-	bool host_has_any_rank; /* `host` need not be that of rank 0. */
+	bool job_is_global; /* `job` is unique even without the host. */
+	/* The launcher does not use `rank`.  So several tasks may have the
+	 * same, and `host` may have any. */
+	bool ignores_rank;
 	/* With both --meet and --size, `rank` and `job` do not count.  Such
 	 * jobs ran with release 0.8.0, which did not know this launcher. */
 	bool yields_to_options;
@@ -25,6 +27,10 @@ struct launcher_facts {
 /* Launchers can be nested, so this takes the innermost one.  `command` may be
  * NULL. */
 void facts_find(struct launcher_facts *f, char *const *command);
+
+/* Whether the command has DeepSpeed start ranks on other hosts, through ssh or
+ * the like. */
+bool facts_show_ssh_mode(char *const *command);
 
 enum ranks_outside {
 	OUTSIDE_NONE,
