@@ -1,5 +1,6 @@
 """`acached mount` in a service or container: SIGTERM, and --foreground."""
 
+import contextlib
 import os
 import pathlib
 import re
@@ -164,7 +165,9 @@ def test_an_attempt_without_progress_does_not_hold_a_save(desk, bucket, fault):
 
 # ---- --foreground ----
 
-def start_in_foreground(desk, *options):
+@contextlib.contextmanager
+def managed(desk, *options):
+    """Yields the mount, and a socket that stands in for systemd."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind("")
         manager.settimeout(120)
@@ -172,8 +175,39 @@ def start_in_foreground(desk, *options):
         mount = desk.start_mount("--foreground", *options)
         while manager.recv(100) != b"READY=1":
             pass
-    assert (desk.data / "in").read_text() == "input"
-    return mount
+        assert (desk.data / "in").read_text() == "input"
+        yield mount, manager
+
+
+def start_in_foreground(desk, *options):
+    with managed(desk, *options) as (mount, _):
+        return mount
+
+
+@pytest.mark.parametrize("ends", [True, pytest.param(False, marks=full)])
+def test_a_service_in_use_asks_for_time_only_for_uploads(desk, bucket, ends):
+    """Neither a shell in the folder nor a dead storage may block a stop."""
+    desk.use(bucket)
+    limit = "5m" if ends else "1s"
+    with managed(desk, *HELD, "--persist-timeout", limit) as (mount, manager):
+        bucket.proxy.inject({"fault": "stall" if ends else "status",
+                             "kind": "put"})
+        (desk.data / "out").write_text("saved")
+        shell = desk.start("cat", cwd=desk.data)
+        mount.terminate()
+        assert manager.recv(100).startswith(b"EXTEND_TIMEOUT_USEC=")
+        if ends:
+            bucket.proxy.clear()
+            bucket.proxy.release()
+        manager.settimeout(4)
+        with pytest.raises(TimeoutError):
+            for _ in range(30):
+                manager.recv(100)
+        assert mount.poll() is None
+    finish(shell)
+    finish(mount, 0 if ends else 125)
+    assert not ends or stored(bucket, "out") == b"saved"
+    desk.await_end()
 
 
 @pytest.mark.parametrize("name", ["SIGTERM", "SIGINT"])

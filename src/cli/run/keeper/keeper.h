@@ -37,7 +37,13 @@ struct keeper {
 	struct summary summary;
 	struct disk_watch disk_watch;
 	bool has_killed_mountpoints;
-	uint64_t hurry_ms, hurry_since; /* for keeper_hurry_writes() */
+	/* For keeper_hurry_writes().  A round persists the earlier changes. */
+	struct keeper_hurry {
+		uint64_t begin_ms, call_ms, progress_ms;
+		uint64_t since;       /* 0 between rounds */
+		uint64_t sum;         /* of the counts in the last reply */
+		unsigned late_rounds; /* begun after WARNING_MINUTES */
+	} hurry;
 	unsigned s3_port;
 	uint64_t s3_environment; /* of the first task */
 	struct err failure;      /* the first one, on any node */
@@ -156,8 +162,9 @@ int keeper_choose_commits(struct keeper *k);
 /* Like persist_wait_unless_stalled().  If keeper_hurries(), it does not wait
  * for lost files. */
 int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms);
-/* Has all writes persisted at once if a mount has got SIGTERM.  Call it
- * regularly; it blocks for about a second at most. */
+/* Has all writes persisted at once if a mount has got SIGTERM, and sends
+ * TASK_UPLOADING meanwhile.  Call it regularly; it blocks for about a second at
+ * most. */
 void keeper_hurry_writes(struct keeper *k);
 /* Remembers the conflict that a line of the master's log may report. */
 void keeper_find_conflict(struct keeper *k, const char *line);

@@ -12,6 +12,7 @@
 #include "cli/text.h"
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
+#include "launch/warning.h"
 #include "runtime/report/log_job.h"
 #include "runtime/system/clock.h"
 #include "wire/leftovers.h"
@@ -135,20 +136,34 @@ int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms)
 	return persist_wait_unless(&k->cli, path, stall_ms, keeper_gives_up);
 }
 
+/* Neither a dead storage nor an endless writer may keep a service from being
+ * stopped.  The first late round has the last changes of the warning period. */
 static int keeper_on_hurried(void *keeper, const void *reply)
 {
+	static const struct task_message uploading = { .type = TASK_UPLOADING };
 	const struct persist_reply *r = reply;
+	const uint64_t sum = r->done ? 0 : r->entries + r->bytes + r->moved;
+	const uint64_t now_ms = clock_now_ms();
+	struct keeper *k = keeper;
+	struct keeper_hurry *h = &k->hurry;
 
-	((struct keeper *)keeper)->hurry_since = r->done ? 0 : r->since;
+	if (sum != h->sum || r->uploading)
+		h->progress_ms = now_ms;
+	h->sum = sum;
+	h->since = r->done ? 0 : r->since;
+	if (!r->done && h->late_rounds <= 1 &&
+	    (!k->o->persist_ms || now_ms < h->progress_ms + k->o->persist_ms))
+		tasks_tell(&k->tasks, &uploading);
 	return 0;
 }
 
 void keeper_hurry_writes(struct keeper *k)
 {
+	struct keeper_hurry *h = &k->hurry;
 	bool is_terminated;
 	int fd, rv;
 
-	if (clock_now_ms() < k->hurry_ms)
+	if (clock_now_ms() < h->call_ms)
 		return;
 	fd = run_tasks_open(k->plan->state_dir);
 	is_terminated = run_is_terminated(fd);
@@ -156,15 +171,19 @@ void keeper_hurry_writes(struct keeper *k)
 		close(fd);
 	if (!is_terminated)
 		return;
+	if (!h->begin_ms)
+		h->begin_ms = clock_now_ms();
+	h->late_rounds += !h->since && clock_now_ms() - h->begin_ms >=
+					       WARNING_MINUTES * 60000;
 	if (k->cli.loop) /* Its clock has stood still. */
 		cli_wait(&k->cli, 0);
 	rv = cli_call_within(&k->cli, HURRY_CALL_MS,
-			     client_persist(cli_at("/"), true, k->hurry_since),
+			     client_persist(cli_at("/"), true, h->since),
 			     keeper_on_hurried, k);
 	if (rv)
-		k->hurry_since = 0;
-	k->hurry_ms = clock_now_ms() +
-		      (rv == ERR_REFUSED ? HURRY_RETRY_MS : HURRY_PAUSE_MS);
+		h->since = 0;
+	h->call_ms = clock_now_ms() +
+		     (rv == ERR_REFUSED ? HURRY_RETRY_MS : HURRY_PAUSE_MS);
 }
 
 int keeper_persist(struct keeper *k, const char *path, uint64_t stall_ms)

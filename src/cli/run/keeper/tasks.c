@@ -137,21 +137,25 @@ static bool tasks_send(int fd, const struct task_message *m)
 	return send(fd, m, sizeof(*m), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
 }
 
-/* A socket is writable only while it is mostly empty.  So text leaves room for
+/* A socket is writable only while it is mostly empty.  So this leaves room for
  * the other messages, and a suspended task delays the keeper only briefly. */
-static ssize_t tasks_write(void *cookie, const char *text, size_t len)
+void tasks_tell(const struct tasks *t, const struct task_message *m)
 {
-	struct task_message m = { .type = TASK_TEXT };
-	const struct tasks *t = cookie;
-
-	snprintf(m.text, sizeof(m.text), "%.*s", (int)len, text);
-	fputs(m.text, stderr);
 	for (unsigned i = 0; i < t->arrived; i++) {
 		struct pollfd p = { .fd = t->fds[i], .events = POLLOUT };
 
-		if (poll(&p, 1, 1000) > 0 && tasks_send(p.fd, &m))
+		if (poll(&p, 1, 1000) > 0 && tasks_send(p.fd, m))
 			break;
 	}
+}
+
+static ssize_t tasks_write(void *tasks, const char *text, size_t len)
+{
+	struct task_message m = { .type = TASK_TEXT };
+
+	snprintf(m.text, sizeof(m.text), "%.*s", (int)len, text);
+	fputs(m.text, stderr);
+	tasks_tell(tasks, &m);
 	return (ssize_t)len;
 }
 

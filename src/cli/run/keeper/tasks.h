@@ -19,11 +19,12 @@
 /* From the keeper. */
 struct task_message {
 	enum {
-		TASK_TEXT,   /* for standard error */
-		TASK_READY,  /* start the command */
-		TASK_KILL,   /* a mountpoint has died: kill the job */
-		TASK_ENDING, /* the commands of all nodes have ended */
-		TASK_RESULT, /* the keeper is about to exit */
+		TASK_TEXT,      /* for standard error */
+		TASK_READY,     /* start the command */
+		TASK_KILL,      /* a mountpoint has died: kill the job */
+		TASK_ENDING,    /* the commands of all nodes have ended */
+		TASK_RESULT,    /* the keeper is about to exit */
+		TASK_UPLOADING, /* A terminated mount needs more time. */
 	} type;
 	int status;              /* of TASK_RESULT */
 	pid_t fuse_command;      /* the last one, which sees all mountpoints */
@@ -74,5 +75,7 @@ bool tasks_poll(struct tasks *t, int fd, int ms);
 bool tasks_remain(struct tasks *t);
 /* The process of a task that has arrived, or 0 if it is hidden. */
 pid_t tasks_pid(const struct tasks *t, unsigned task);
+/* Sends a message that may be lost to one task. */
+void tasks_tell(const struct tasks *t, const struct task_message *m);
 void tasks_announce(struct tasks *t, const struct task_message *m);
 void tasks_stop_listening(struct tasks *t);

@@ -395,6 +395,8 @@ static void holder_on_keeper(struct holder *h)
 			h->owner->ready(h->owner->arg);
 			service_notify("READY=1");
 		}
+	} else if (m.type == TASK_UPLOADING) {
+		service_extend_timeout();
 	} else if (m.type == TASK_RESULT) {
 		h->status = m.status;
 	}
