@@ -73,6 +73,22 @@ def test_it_has_the_rights_of_its_account(site):
     assert (top / "out").stat().st_mode & 0o2000
 
 
+@pytest.mark.parametrize("box", ["unshare -Ucm", REMAP + "pf --mount-proc"])
+def test_tasks_in_separate_containers_get_advice(site, box):
+    """In another PID namespace, the mountpoint's process ID may be in use."""
+    run = job("echo saved >data/file", "own").replace(
+        " --ufs", " --size 2 --job j --rank $1 --linger 0 --ufs")
+    (site.home / "task").write_text(f"""[ $$$1 != 11 ] ||
+        for i in $(seq 99); do sleep 600 & done
+        {run}""")
+    said = site.sh(f"""for r in 0 1; do
+        {box} sh task $r || echo "status $?" & done; wait""")
+    assert said.count("status 125") == 1, said
+    assert "acached run ... -- apptainer exec" in said
+    assert (site.home / "own/file").read_text() == "saved\n"
+    assert not os.listdir(site.home / "data")
+
+
 def test_it_has_the_cache_of_its_account(site):
     """Neither kind of job may get a journal with the other's owners."""
     for n, prefix in enumerate(["", REMAP, "", REMAP]):

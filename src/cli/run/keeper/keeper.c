@@ -33,6 +33,7 @@
 #include "runtime/config/environment.h"
 #include "runtime/secrets/crypto.h"
 #include "runtime/system/clock.h"
+#include "runtime/system/pid_space.h"
 #include "runtime/system/syscalls.h"
 #include "wire/leftovers.h"
 
@@ -374,6 +375,7 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 				  .hub_cache = k->settings.hub_cache,
 				  .s3_port = k->s3_port,
 				  .s3_environment = k->s3_environment,
+				  .pid_space = pid_space(),
 				  .fuse_command = keeper_last_mountpoint(k) };
 	const uint64_t end_ms = begin_ms + k->launcher->timeout_ms;
 	struct tasks *t = &k->tasks;
@@ -402,7 +404,8 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 		has_said = true;
 		cli_warn(&k->cli,
 			 "waiting until all %u tasks on this node have started "
-			 "`acached run`; to run it alone, give --size 1",
+			 "`acached run`; to run it alone, give --size "
+			 "1. " TASKS_CONTAINER_ADVICE,
 			 t->expected);
 	}
 	keeper_relay(k);
@@ -410,7 +413,8 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 	if (t->arrived < t->expected)
 		cli_warn(&k->cli,
 			 "only %u of the %u tasks on this node have arrived; "
-			 "all must give the same storage and mountpoint",
+			 "all must give the same storage and "
+			 "mountpoint. " TASKS_CONTAINER_ADVICE,
 			 t->arrived, t->expected);
 }
 

@@ -16,6 +16,12 @@
 #include "cli/run/keeper/summary.h"
 #include "cli/run/options.h"
 
+#define TASKS_CONTAINER_ADVICE                                                 \
+	"The tasks of a node share one acached, so they cannot be in "         \
+	"separate containers. Start acached outside, as in `acached run ... "  \
+	"-- apptainer exec --bind MOUNTPOINT IMAGE COMMAND`, or run a node's " \
+	"tasks in one container"
+
 /* From the keeper. */
 struct task_message {
 	enum {
@@ -28,6 +34,7 @@ struct task_message {
 	} type;
 	int status;              /* of TASK_RESULT */
 	pid_t fuse_command;      /* the last one, which sees all mountpoints */
+	uint64_t pid_space;      /* of fuse_command */
 	unsigned s3_port;        /* of the gateway of --s3 */
 	int hub_cache;           /* as in struct run_settings */
 	uint64_t s3_environment; /* see run_s3_environment() */

@@ -123,7 +123,9 @@ static void room_say_waiting(struct room *r)
 		r->obstacle.code ? ". So far, " : "",
 		r->obstacle.code ? r->obstacle.msg : "", advice,
 		r->o.is_first ? ". " ROOM_NO_REJOIN
-				", and waits for the next meeting"
+				", and waits for the next meeting. If the "
+				"tasks of a node are in separate containers, "
+				"start acached outside them"
 			      : "");
 
 	r->notice_ms = 0;

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/run/keeper/tasks.h"
 #include "cli/run/processes.h"
 #include "cli/run/storages.h"
 #include "cli/text.h"
@@ -130,8 +131,14 @@ static int job_command_execute(const struct job_command *c,
 {
 	char cwd[PATH_MAX];
 
-	if (o->n_storages && private_mount_join(fuse_command, err))
+	if (o->n_storages && private_mount_join(fuse_command, err)) {
+		const struct err why = *err;
+
+		if (why.code == -EACCES || why.code == -EPERM)
+			err_set(err, why.code, "%s. " TASKS_CONTAINER_ADVICE,
+				why.msg);
 		return RUN_FAILED;
+	}
 	/* The working directory may be the one that the mountpoint hides. */
 	if (getcwd(cwd, sizeof(cwd)) && storages_may_cover(o, cwd) &&
 	    chdir(cwd) < 0 && errno != EACCES)

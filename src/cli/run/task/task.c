@@ -27,6 +27,7 @@
 #include "launch/supervisor.h"
 #include "runtime/secrets/core_dump.h"
 #include "runtime/system/clock.h"
+#include "runtime/system/pid_space.h"
 
 /* After a signal, other tasks may be saving a checkpoint through this node. */
 #define SIGNAL_LINGER_MS 300000
@@ -95,6 +96,14 @@ static void task_start_command(struct run_task *t, const struct task_message *m)
 			"task has another endpoint, profile or access key than "
 			"the first; give all tasks the same AWS_* variables "
 			"and options");
+		task_end_command(t, RUN_FAILED);
+		return;
+	}
+	/* Another process may have the mountpoint's ID here, and the command
+	 * would then write to the bare directory. */
+	if (t->o.n_storages && m->pid_space != pid_space()) {
+		cli_fail(&t->cli, "this node's mountpoint is in another PID "
+				  "namespace. " TASKS_CONTAINER_ADVICE);
 		task_end_command(t, RUN_FAILED);
 		return;
 	}
