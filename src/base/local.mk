@@ -3,6 +3,7 @@ libbase_a_SOURCES =
 libbase_a_SOURCES += %D%/acl_limits.c %D%/acl_limits.h
 libbase_a_SOURCES += %D%/amount.h
 libbase_a_SOURCES += %D%/backoff.h
+libbase_a_SOURCES += %D%/billing.h
 libbase_a_SOURCES += %D%/cluster_id.h
 libbase_a_SOURCES += %D%/crc32c.c %D%/crc32c.h
 libbase_a_SOURCES += %D%/crc64nvme.c %D%/crc64nvme.h

@@ -22,6 +22,16 @@ double mount_numbers_hit_ratio(const struct mount_numbers *n)
 	       (double)mount_numbers_read_bytes(n);
 }
 
+json_t *billed_requests_json(const uint64_t requests[BILLED_KINDS])
+{
+	json_t *o = json_object();
+
+	for (int kind = 0; kind < BILLED_KINDS; kind++)
+		json_object_set_new(o, billed_kind_name(kind),
+				    json_integer((json_int_t)requests[kind]));
+	return o;
+}
+
 json_t *mount_numbers_json(const struct mount_numbers *n)
 {
 	static const char *const names[] = {
@@ -44,6 +54,8 @@ json_t *mount_numbers_json(const struct mount_numbers *n)
 			    mount_numbers_read_bytes(n)
 				    ? json_real(mount_numbers_hit_ratio(n))
 				    : json_null());
+	json_object_set_new(o, "requests",
+			    billed_requests_json(n->at + MOUNT_REQUESTS));
 	return o;
 }
 

@@ -18,3 +18,5 @@ json_t *mount_numbers_json(const struct mount_numbers *n);
 
 /* Returns {"id", "cached_bytes", "total", "recent"}. */
 json_t *mount_reads_json(const struct mount_reads *m);
+/* An object with a member for each kind. */
+json_t *billed_requests_json(const uint64_t requests[BILLED_KINDS]);

@@ -286,6 +286,7 @@ enum stage_mode {
  *   the same way, except for the put of a file.
  * - `empty`, with `links`: the put is for a directory without known entries.
  * - `vacant`, with `links`: the put replaces no known link or directory.
+ * - `replaces`: an object is expected at the target.  Only for statistics.
  * - `spared`: files that a move copies but does not delete, because staged
  *   uploads will replace them.
  * - `copies_first`: a move makes all its copies even if its deletes fail.  The
@@ -314,38 +315,39 @@ enum stage_mode {
  * succeed.  `unsure` means that a storage request got no reply, and may still
  * take effect within LANDING_MS.
  */
-#define CARRY_OUT_REQUEST(F)               \
-	F(u64, permit)                     \
-	F(u64, step)                       \
-	F(u64, tag)                        \
-	F(u32, kind)                       \
-	F(u32, mount)                      \
-	F(bytes, path)                     \
-	F(bytes, to)                       \
-	F(bytes_array, others)             \
-	F(u32, mode)                       \
-	F(u32, uid)                        \
-	F(u32, gid)                        \
-	F(u64, length)                     \
-	F(u64, mtime_ns)                   \
-	F(bytes, target)                   \
-	F(staged, staged)                  \
-	F(bool, again)                     \
-	F(bool, give_up)                   \
-	F(bool, urgent)                    \
-	F(file_info, source)               \
-	F(persist_op_condition, condition) \
-	F(bool, links)                     \
-	F(bool, empty)                     \
-	F(bool, vacant)                    \
-	F(u32, stage)                      \
-	F(bytes, receipt)                  \
-	F(bytes, stage_dir)                \
-	F(bool, contested)                 \
-	F(bytes_array, spared)             \
-	F(bool, copies_first)              \
-	F(bytes_array, acls)               \
-	F(persist_op_condition_array, other_conditions)
+#define CARRY_OUT_REQUEST(F)                            \
+	F(u64, permit)                                  \
+	F(u64, step)                                    \
+	F(u64, tag)                                     \
+	F(u32, kind)                                    \
+	F(u32, mount)                                   \
+	F(bytes, path)                                  \
+	F(bytes, to)                                    \
+	F(bytes_array, others)                          \
+	F(u32, mode)                                    \
+	F(u32, uid)                                     \
+	F(u32, gid)                                     \
+	F(u64, length)                                  \
+	F(u64, mtime_ns)                                \
+	F(bytes, target)                                \
+	F(staged, staged)                               \
+	F(bool, again)                                  \
+	F(bool, give_up)                                \
+	F(bool, urgent)                                 \
+	F(file_info, source)                            \
+	F(persist_op_condition, condition)              \
+	F(bool, links)                                  \
+	F(bool, empty)                                  \
+	F(bool, vacant)                                 \
+	F(u32, stage)                                   \
+	F(bytes, receipt)                               \
+	F(bytes, stage_dir)                             \
+	F(bool, contested)                              \
+	F(bytes_array, spared)                          \
+	F(bool, copies_first)                           \
+	F(bytes_array, acls)                            \
+	F(persist_op_condition_array, other_conditions) \
+	F(bool, replaces)
 #define CARRY_OUT_REPLY(F)     \
 	F(persist_op_end, end) \
 	F(u32, trouble)        \

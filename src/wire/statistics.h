@@ -6,6 +6,8 @@
 
 #pragma once
 
+#include "base/billing.h"
+
 /*
  * One step of a walk over the known entries below the directory `root`.
  *
@@ -86,7 +88,8 @@ enum mount_counter {
 	MOUNT_OVERFLOW_PINS,
 	MOUNT_OVERFLOW_QUOTA,
 	MOUNT_OVERFLOW_UNPERSISTED,
-	MOUNT_COUNTERS
+	MOUNT_REQUESTS, /* and the following, by enum billed_kind */
+	MOUNT_COUNTERS = MOUNT_REQUESTS + BILLED_KINDS
 };
 
 /* One mount in a heartbeat.  `counts` has the increase of each mount_counter

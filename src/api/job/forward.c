@@ -19,8 +19,10 @@
 #include <sys/param.h>
 
 #include "api/job/outgoing.h"
+#include "base/amount.h"
 #include "codec/xml.h"
 #include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	WINDOW_BYTES = 1 << 20,
@@ -522,6 +524,36 @@ static bool forward_was_misdirected(struct job_forward *f)
 		s3_relay_follow(relay, q, region, &f->data));
 }
 
+/* A quiet DeleteObjects reports only the keys that it could not delete. */
+static void forward_on_result(void *remaining, const struct xml_element *e)
+{
+	uint64_t *n = remaining;
+
+	if (strcmp(e->path, "Error") == 0)
+		*n = 0;
+	else if (strcmp(e->path, "DeleteResult/Error") == 0)
+		*n = excess(*n, 1);
+}
+
+/* S3 does not tell whether a key has existed. */
+static uint64_t forward_count_deleted(const struct job_forward *f)
+{
+	uint64_t n = 0;
+	struct err err;
+
+	if (!f->deletes_many &&
+	    (!job_has_method(f->job, "DELETE") || forward_has(f, "tagging")))
+		return 0;
+	for (size_t at = 0, len; at < f->changed.len; at += len + 1) {
+		len = strlen(f->changed.at + at);
+		n += len && f->changed.at[at + len - 1] != '/';
+	}
+	if (f->data.len &&
+	    xml_read(f->data.at, f->data.len, forward_on_result, &n, &err))
+		return 0;
+	return n;
+}
+
 static void forward_on_done(struct http_req *r, int rv)
 {
 	struct job_forward *f = forward_of(r);
@@ -530,6 +562,8 @@ static void forward_on_done(struct http_req *r, int rv)
 	loop_timer_stop(&f->on_head);
 	loop_timer_stop(&f->continue_poll);
 	f->state = FORWARD_ENDED;
+	if (!rv && r->answer.status / 100 == 2)
+		metric_add(METRIC_objects_deleted, forward_count_deleted(f));
 	if (!f->code && (again ? f->dropped > 0 : rv != 0))
 		forward_abort(f, forward_unavailable(
 					 f, again ? "the bucket is in another "

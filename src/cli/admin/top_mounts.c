@@ -86,7 +86,7 @@ int top_mounts_take(struct top_mounts *t, struct cli *cli)
 
 /* A mount's numbers per second. */
 struct top_rates {
-	double hits, misses, waiting;
+	double hits, misses, waiting, requests;
 	char ratio[16], fetched[32], cached[32];
 };
 
@@ -99,6 +99,7 @@ static struct top_rates top_mount_rates(const struct top_mount *m,
 		.hits = (double)n[MOUNT_HITS] * per_s,
 		.misses = (double)n[MOUNT_MISSES] * per_s,
 		.waiting = (double)n[MOUNT_WAIT_US] / 1e6 * per_s,
+		.requests = (double)billed_total(n + MOUNT_REQUESTS) * per_s,
 		.ratio = "-",
 	};
 
@@ -115,16 +116,17 @@ void top_mounts_print_table(const struct top_mounts *t, FILE *out, size_t max,
 			    uint64_t interval_ms)
 {
 	if (t->n)
-		fprintf(out, "\n%9s %9s %9s %10s %8s %10s %4s  mount\n",
+		fprintf(out, "\n%9s %9s %9s %10s %8s %7s %10s %4s  mount\n",
 			"hits/s", "misses/s", "bytes hit", "fetched/s",
-			"wait s/s", "cached", "id");
+			"wait s/s", "reqs/s", "cached", "id");
 	for (size_t i = 0; i < t->n && i < max; i++) {
 		const struct top_rates r =
 			top_mount_rates(&t->at[i], interval_ms);
 
-		fprintf(out, "%9.1f %9.1f %9s %10s %8.2f %10s %4u  %s\n",
+		fprintf(out, "%9.1f %9.1f %9s %10s %8.2f %7.1f %10s %4u  %s\n",
 			r.hits, r.misses, r.ratio, r.fetched, r.waiting,
-			r.cached, t->at[i].id, TEXT_PATH(t->at[i].path));
+			r.requests, r.cached, t->at[i].id,
+			TEXT_PATH(t->at[i].path));
 	}
 	if (t->n > max)
 		fprintf(out, "  and %zu more; --mounts shows all\n",
@@ -140,10 +142,11 @@ void top_mounts_print_lines(const struct top_mounts *t, FILE *out,
 
 		fprintf(out,
 			"  hits=%.1f/s misses=%.1f/s bytes_hit=%s fetched=%s/s "
-			"wait=%.2fs/s cached=%llu id=%u mount=%s\n",
+			"wait=%.2fs/s requests=%.1f/s cached=%llu id=%u "
+			"mount=%s\n",
 			r.hits, r.misses, r.ratio, r.fetched, r.waiting,
-			(unsigned long long)t->at[i].cached_bytes, t->at[i].id,
-			TEXT_PATH(t->at[i].path));
+			r.requests, (unsigned long long)t->at[i].cached_bytes,
+			t->at[i].id, TEXT_PATH(t->at[i].path));
 	}
 }
 

@@ -30,6 +30,7 @@ enum {
 	OPT_CACHE_DIR,
 	OPT_CACHE_SIZE,
 	OPT_PERSIST_TIMEOUT,
+	OPT_SUMMARY_JSON,
 	OPT_ADOPT_WRITES,
 	OPT_DISCARD_WRITES,
 	OPT_RANK,
@@ -109,6 +110,9 @@ static const struct cli_flag flags[] = {
 	  "keeps the writes. It also limits the wait for the uploads of an "
 	  "earlier run, or of a mount on this node; 0 waits forever "
 	  "(default: 1m)" },
+	{ OPT_SUMMARY_JSON, "summary-json", "FILE",
+	  "at the end, also write the summary to FILE, even with --quiet; see "
+	  "acached-json(7)" },
 	{ OPT_ADOPT_WRITES, "adopt-writes", NULL,
 	  "confirm that the unpersisted writes that release 0.4.0 has left for "
 	  "this URI belong to the server of this run" },
@@ -405,6 +409,9 @@ static int options_take(struct run_options *o, int letter, char *value,
 		break;
 	case OPT_PERSIST_TIMEOUT:
 		return options_take_time(value, &o->persist_ms, err);
+	case OPT_SUMMARY_JSON:
+		o->summary_file = value;
+		break;
 	case OPT_ADOPT_WRITES:
 		o->adopts = true;
 		break;
@@ -531,6 +538,7 @@ bool run_option_fits_mount(int letter)
 	case OPT_SET:
 	case OPT_CONFIG:
 	case OPT_PERSIST_TIMEOUT:
+	case OPT_SUMMARY_JSON:
 	case OPT_ADOPT_WRITES:
 	case 'q':
 	case 'h':

@@ -22,6 +22,7 @@ void run_words_close(struct run_words *w);
 /* The comments hold after storages_resolve(). */
 struct run_storage {
 	char *ufs;           /* a URI */
+	char *shown_ufs;     /* the same, without what may be a credential */
 	char *mountpoint;    /* absolute, without symbolic links */
 	char *path;          /* in the namespace; "/" for the only storage */
 	char *mount_options; /* each word has a comma on both sides */
@@ -42,7 +43,7 @@ struct run_options {
 	/* The sync interval of storages that are given none, or NULL. */
 	const char *default_refresh;
 	struct run_words sets;
-	const char *config, *cache_dir;
+	const char *config, *cache_dir, *summary_file;
 	const char *discarded; /* IDs of runs; there is no job then */
 	struct launcher_options launcher;
 	uint64_t persist_ms, linger_ms, s3_max_age_ms;

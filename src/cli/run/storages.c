@@ -132,6 +132,25 @@ static char *storage_single_slashes(const char *uri)
 	return copy;
 }
 
+/* Secrets that can be recognized are refused.  But a token may also stand in
+ * place of a user's name, or in a query.  Azure has the container before @. */
+static char *storage_shown_uri(const char *uri)
+{
+	const char *root = strstr(uri, "://"), *at;
+	size_t len;
+
+	if (!root || matches(FILE_SCHEME "*", uri))
+		return mem_str(uri);
+	root += strlen("://");
+	len = strcspn(root, "?");
+	at = matches("@(abfs|wasb)*", uri)
+		     ? NULL
+		     : memrchr(root, '@', strcspn(root, "/?"));
+	at = at ? at + 1 : root;
+	return mem_printf("%.*s%.*s%s", (int)(root - uri), uri,
+			  (int)(root + len - at), at, root[len] ? "?..." : "");
+}
+
 static int storage_resolve_ufs(struct run_storage *s, struct err *err)
 {
 	const char *path = s->ufs;
@@ -236,6 +255,7 @@ int storages_resolve(struct run_options *o, struct err *err)
 			rv = storage_resolve_ufs(s, err);
 		if (!rv)
 			rv = storage_check_mount_words(s, err);
+		s->shown_ufs = storage_shown_uri(s->ufs);
 		o->writable |= s->writable;
 		o->scratch |= s->scratch;
 	}

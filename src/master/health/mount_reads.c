@@ -67,8 +67,11 @@ schema_mount_reads_array mount_reads_list(struct term *t)
 				    t->workers.at[i]->live);
 	all = mem_array(s->n + 1, sizeof(*all));
 	for (size_t i = 0; i < s->n; i++) {
-		const struct mount_sum *m = &s->at[i];
+		struct mount_sum *m = &s->at[i];
+		struct storage *own = map_get(&t->mounts.by_id, m->id);
 
+		if (own)
+			mount_sums_add_requests(s, m, storage_billing(own));
 		if (namespace_path(ns, m->root, path, sizeof(path)) < 0)
 			continue;
 		all[n++] = (struct mount_reads){

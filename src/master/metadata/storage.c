@@ -110,6 +110,11 @@ struct storage_bulk *storage_bulk(struct storage *s)
 	return &s->bulk;
 }
 
+struct billing *storage_billing(struct storage *s)
+{
+	return &s->billing;
+}
+
 uint64_t storage_throttling_ms(const struct storage *s)
 {
 	return ufs_throttling_ms(&s->throttling, loop_now_ms(s->env.loop));
@@ -361,6 +366,7 @@ bool storage_open_driver(struct storage_req *r)
 				     .n_options = s->n_options,
 				     .throttling = &s->throttling,
 				     .expiry = &s->expiry,
+				     .billing = &s->billing,
 				     .root_record = s->root_record,
 				     .root_is_fixed = s->root_is_fixed,
 				     .own = s->env.own };

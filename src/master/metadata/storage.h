@@ -75,6 +75,9 @@ struct storage_bulk {
 /* Valid as long as the storage. */
 struct storage_bulk *storage_bulk(struct storage *s);
 
+/* The leader's own requests.  Valid as long as the storage. */
+struct billing *storage_billing(struct storage *s);
+
 /* See ufs_throttling_ms(). */
 uint64_t storage_throttling_ms(const struct storage *s);
 /* How long requests have been in flight without any of them ending. */

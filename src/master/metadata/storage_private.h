@@ -22,6 +22,7 @@ struct storage {
 	bool root_is_fixed;
 	struct ufs_throttling throttling;
 	struct ufs_expiry expiry;
+	struct billing billing;
 	unsigned in_flight;
 	uint64_t heard_ms; /* the last answer, or the end of an idle period */
 

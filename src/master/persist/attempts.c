@@ -247,6 +247,7 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 		.stage_dir = { v->path.ptr,
 			       s->hold.stage_dir ? s->hold.stage_dir - 1 : 0 },
 		.urgent = s->urgent,
+		.replaces = seen_has_object(ns, v->number),
 		.links = links,
 		.empty = puts && is_empty_directory(ns, v->ino),
 		.vacant = puts && !s->hold.overtakes &&

@@ -89,6 +89,22 @@ void mount_sums_set_live(struct mount_sums *s, uint32_t worker, bool live)
 	}
 }
 
+static void mount_sums_count(const struct mount_sums *s, struct mount_sum *m,
+			     size_t counter, uint64_t n)
+{
+	m->total[counter] += n;
+	m->recent[counter] += n;
+	m->steps[s->step % MOUNT_STEPS][counter] += n;
+}
+
+void mount_sums_add_requests(struct mount_sums *s, struct mount_sum *m,
+			     struct billing *b)
+{
+	for (size_t kind = 0; kind < BILLED_KINDS; kind++)
+		mount_sums_count(s, m, MOUNT_REQUESTS + kind,
+				 billing_take(b, kind));
+}
+
 static void mount_sums_add_sample(struct mount_sums *s, struct summed_worker *w,
 				  const struct mount_sample *sample)
 {
@@ -97,11 +113,8 @@ static void mount_sums_add_sample(struct mount_sums *s, struct summed_worker *w,
 
 	if (!m)
 		return;
-	for (size_t c = 0; c < MOUNT_COUNTERS && c < sample->counts.n; c++) {
-		m->total[c] += sample->counts.at[c];
-		m->recent[c] += sample->counts.at[c];
-		m->steps[s->step % MOUNT_STEPS][c] += sample->counts.at[c];
-	}
+	for (size_t c = 0; c < MOUNT_COUNTERS && c < sample->counts.n; c++)
+		mount_sums_count(s, m, c, sample->counts.at[c]);
 	before = bytes ? map_put(&w->cached, m->id, bytes)
 		       : map_remove(&w->cached, m->id);
 	m->cached_bytes += sample->cached_bytes - (uintptr_t)before;

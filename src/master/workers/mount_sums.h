@@ -38,6 +38,9 @@ void mount_sums_remove_mount(struct mount_sums *s, uint32_t id);
 void mount_sums_advance(struct mount_sums *s, uint64_t now_ms);
 /* Ignores the samples of unknown mounts. */
 void mount_sums_add(struct mount_sums *s, const struct heartbeat_request *req);
+/* Takes the leader's own requests for one of s->at. */
+void mount_sums_add_requests(struct mount_sums *s, struct mount_sum *m,
+			     struct billing *b);
 /* Only live workers count for `cached_bytes`. */
 void mount_sums_set_live(struct mount_sums *s, uint32_t worker, bool live);
 

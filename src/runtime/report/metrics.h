@@ -16,6 +16,11 @@
 	M(kind, field##_ssd, name, "tier=\"ssd\"", "")         \
 	M(kind, field##_hdd, name, "tier=\"hdd\"", "")
 
+/* The rows are in the order of base/billing.h. */
+#define METRIC_MOUNT_REQUESTS(M, kind, help)                              \
+	M(BY_MOUNT_COUNTER, mount_##kind, "acached_mount_requests_total", \
+	  "mount=\"MOUNT\",kind=\"" #kind "\"", help)
+
 /* Rows for each gateway and the web UI; `ROWS` generates the rows of one. */
 #define METRIC_GATEWAYS(M, ROWS, help) \
 	ROWS(M, s3, help)              \
@@ -98,6 +103,13 @@
 	M(COUNTER, ufs_post, "acached_ufs_calls_total", "kind=\"post\"", "")   \
 	M(COUNTER, ufs_delete, "acached_ufs_calls_total", "kind=\"delete\"",   \
 	  "")                                                                  \
+	M(COUNTER, objects_deleted, "acached_ufs_destroyed_objects_total",     \
+	  "by=\"delete\"",                                                     \
+	  "Objects that this process has deleted from storages, or replaced "  \
+	  "with other content. Directories and the sources of renames do not " \
+	  "count.")                                                            \
+	M(COUNTER, objects_replaced, "acached_ufs_destroyed_objects_total",    \
+	  "by=\"replace\"", "")                                                \
 	M(COUNTER, ufs_written, "acached_ufs_written_bytes_total", "",         \
 	  "Bytes sent to storages.")                                           \
 	M(COUNTER, ufs_bytes, "acached_ufs_read_bytes_total", "",              \
@@ -138,6 +150,14 @@
 	M(BY_MOUNT_COUNTER, mount_overflow_unpersisted,                        \
 	  "acached_mount_overflow_bytes_total",                                \
 	  "mount=\"MOUNT\",cause=\"unpersisted\"", "")                         \
+	METRIC_MOUNT_REQUESTS(M, get,                                          \
+			      "HTTP requests to the storage of the mount, by " \
+			      "the types of acached_ufs_calls_total.")         \
+	METRIC_MOUNT_REQUESTS(M, head, "")                                     \
+	METRIC_MOUNT_REQUESTS(M, list, "")                                     \
+	METRIC_MOUNT_REQUESTS(M, put, "")                                      \
+	METRIC_MOUNT_REQUESTS(M, post, "")                                     \
+	METRIC_MOUNT_REQUESTS(M, delete, "")                                   \
 	M(BY_MOUNT_GAUGE, mount_cached, "acached_mount_cached_bytes",          \
 	  "mount=\"MOUNT\"",                                                   \
 	  "Cache space that the files of the mount take on live workers, "     \

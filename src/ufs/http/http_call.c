@@ -254,21 +254,6 @@ void http_call_add_conditions(struct http_call *c)
 }
 
 static bool on_body(struct http_req *r, const void *data, size_t len);
-static enum metric billing_metric(const struct http_call *c)
-{
-	const char *method = c->req.method;
-
-	if (strcmp(method, "HEAD") == 0)
-		return METRIC_ufs_head;
-	if (strcmp(method, "GET") == 0)
-		return c->listing && !c->single_object ? METRIC_ufs_list
-						       : METRIC_ufs_get;
-	if (strcmp(method, "PROPFIND") == 0)
-		return METRIC_ufs_list;
-	if (strcmp(method, "DELETE") == 0)
-		return METRIC_ufs_delete;
-	return strcmp(method, "POST") == 0 ? METRIC_ufs_post : METRIC_ufs_put;
-}
 
 static bool http_call_is_throttled(struct http_req *r)
 {
@@ -294,9 +279,9 @@ static void http_call_submit(struct http_call *c)
 		http_submit(s->client, &c->req);
 		return;
 	}
-	r->kind = upload                            ? HEDGE_PART
-		  : c->listing && !c->single_object ? HEDGE_LISTING
-						    : HEDGE_READ;
+	r->kind = upload         ? HEDGE_PART
+		  : c->req.lists ? HEDGE_LISTING
+				 : HEDGE_READ;
 	r->size = upload ? upload->len : c->ranged ? c->to - c->from + 1 : 0;
 	r->allowed = c->hedges_upload;
 	r->holds_body = upload || c->listing;
@@ -318,6 +303,7 @@ void http_call_send(struct http_call *c)
 		c->req.url = c->location.at;
 	c->req.headers = c->headers;
 	c->req.untimed = c->listing || c->req.upload;
+	c->req.lists = c->listing && !c->single_object;
 	c->req.on_body = on_body;
 	c->req.is_throttled = http_call_is_throttled;
 	c->req.done = on_done;
@@ -551,7 +537,6 @@ static void on_done(struct http_req *r, int rv)
 
 	c->sent = false;
 	count_status(c->refused || !rv ? r->answer.status : 0);
-	metric_add(billing_metric(c), 1 + c->race.hedged);
 	metric_add(METRIC_ufs_retries, c->race.hedged);
 	metric_add(METRIC_ufs_written, r->uploaded);
 	metric_add(METRIC_ufs_bytes, c->received);

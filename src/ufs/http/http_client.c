@@ -43,6 +43,8 @@ struct http_client {
 	struct http_trust *trust;
 	struct http_proxies *proxies;
 	struct http_uploaders *uploaders; /* or NULL */
+	struct billing *billing;          /* or NULL */
+	bool is_billed;
 	unsigned connect_timeout_ms, stall_s;
 	/* Until then the time for a name is not added to that for connecting:
 	 * curl gives half of both to the first address, which is dead. */
@@ -203,6 +205,8 @@ static void http_start(struct http_client *c, struct http_req *r)
 		*r->started_ms = r->sent_ms;
 	if (!is_address(r) && r->sent_ms >= c->dead_address_ms)
 		connect_ms += NAME_MS;
+	h->is_billed = c->is_billed;
+	h->billing = c->billing;
 	http_handle_set(h, r, connect_ms);
 	r->handle = h;
 	start_tick(c);
@@ -542,6 +546,8 @@ struct http_client *http_client_new(const struct http_config *config)
 	c->loop = config->loop;
 	c->connect_timeout_ms = config->connect_timeout_ms;
 	c->stall_s = config->stall_s;
+	c->is_billed = config->is_billed;
+	c->billing = config->billing;
 	c->trust = http_trust_get(config->ca_file);
 	c->proxies = http_proxies_ref(config->proxies);
 	list_init(&c->active);

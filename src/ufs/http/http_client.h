@@ -49,6 +49,8 @@ struct http_config {
 	struct http_slots **slots; /* as in struct ufs_env */
 	struct loop_pool *loops;   /* the same */
 	struct ufs_throttling *throttling; /* the same */
+	struct billing *billing;           /* the same */
+	bool is_billed; /* It sends to a storage, not to a token service. */
 	uint64_t wall_clock_ms; /* for simulations; 0: that of the system */
 };
 
@@ -103,6 +105,7 @@ struct http_req {
 	struct http_upload *upload; /* or NULL; it goes before `body` */
 	/* How long it takes says nothing of how busy the server is. */
 	bool untimed;
+	bool lists; /* A GET is billed as a listing. */
 	/* It waits in line before all that are not urgent. */
 	bool urgent;
 	/* It waits in line behind other requests

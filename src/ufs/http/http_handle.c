@@ -9,9 +9,11 @@
 #include <string.h>
 
 #include "base/amount.h"
+#include "base/billing.h"
 #include "base/mem.h"
 #include "codec/url.h"
 #include "runtime/memory/job_memory.h"
+#include "runtime/report/metrics.h"
 #include "ufs/http/http_proxy.h"
 
 enum {
@@ -172,6 +174,33 @@ static CURLcode on_tls(CURL *easy ATTR_UNUSED, void *context, void *trust)
 	return CURLE_OK;
 }
 
+static enum billed_kind http_billed_kind(const struct http_req *r)
+{
+	if (strcmp(r->method, "HEAD") == 0)
+		return BILLED_HEAD;
+	if (strcmp(r->method, "GET") == 0)
+		return r->lists ? BILLED_LIST : BILLED_GET;
+	if (strcmp(r->method, "PROPFIND") == 0)
+		return BILLED_LIST;
+	if (strcmp(r->method, "DELETE") == 0)
+		return BILLED_DELETE;
+	return strcmp(r->method, "POST") == 0 ? BILLED_POST : BILLED_PUT;
+}
+
+/* A request counts when it is sent, as in the server's log.  One that is
+ * cancelled while it waits in line, or cannot connect, costs nothing. */
+static void http_handle_bill(const struct http_handle *h)
+{
+	const enum billed_kind kind = http_billed_kind(h->req);
+
+	_Static_assert(METRIC_ufs_delete - METRIC_ufs_get == BILLED_DELETE,
+		       "one metric per kind, in the same order");
+	if (h->is_billed)
+		metric_add((enum metric)(METRIC_ufs_get + kind), 1);
+	if (h->billing)
+		h->billing->requests[kind]++;
+}
+
 /* Called again if curl finds that a reused connection was closed. */
 static int on_connected(void *owner, char *to ATTR_UNUSED,
 			char *from ATTR_UNUSED, int to_port ATTR_UNUSED,
@@ -190,12 +219,13 @@ static int on_connected(void *owner, char *to ATTR_UNUSED,
 		return CURL_PREREQFUNC_ABORT;
 	}
 	h->was_sent = true;
-	if (!u || !u->may_publish)
-		return CURL_PREREQFUNC_OK;
-	u->unsure |= r->delivered;
-	if (!u->may_publish(u))
-		return CURL_PREREQFUNC_ABORT;
-	r->delivered = !u->len;
+	if (u && u->may_publish) {
+		u->unsure |= r->delivered;
+		if (!u->may_publish(u))
+			return CURL_PREREQFUNC_ABORT;
+		r->delivered = !u->len;
+	}
+	http_handle_bill(h);
 	return CURL_PREREQFUNC_OK;
 }
 

@@ -31,6 +31,9 @@ struct http_handle {
 	enum http_phase phase;
 	struct backlog_request backlog;
 	int64_t silence_ms; /* before the response, or -1 until it begins */
+	/* The owner sets these, from its struct http_config. */
+	bool is_billed;
+	struct billing *billing;
 
 	/* private */
 	struct loop *loop;

@@ -307,6 +307,7 @@ static void hedge_send(struct http_race *r)
 		.body_len = first->body_len,
 		.upload = first->upload,
 		.untimed = first->untimed,
+		.lists = first->lists,
 		.urgent = true, /* The first request has waited in line. */
 		.background = first->background,
 		.awaited = first->awaited,

@@ -60,6 +60,7 @@ int http_config_read(struct http_config *c, unsigned *attempts,
 		     struct err *err)
 {
 	*c = (struct http_config){
+		.is_billed = true,
 		.max_in_flight = MAX_REQUESTS,
 		.min_in_flight = 1,
 		.first_in_flight = FIRST_IN_FLIGHT,
@@ -99,6 +100,7 @@ int http_storage_open_with(struct http_storage *s, const struct ufs_env *env,
 	c.slots = env->slots;
 	c.loops = env->loops;
 	c.throttling = env->throttling;
+	c.billing = env->billing;
 	c.ca_file = ca && ca->value[0] ? ca->value : NULL;
 	c.name = uri;
 	if (c.ca_file && access(c.ca_file, R_OK))

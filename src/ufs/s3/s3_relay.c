@@ -176,6 +176,7 @@ void s3_relay_submit(struct s3_relay *r, struct s3_relay_request *q)
 		relay_address(r, q);
 	q->http.url = q->url.at;
 	q->http.untimed = q->http.once = q->http.all_fields = true;
+	q->http.lists = !q->key[0];
 	q->moves = r->s3->moves;
 	http_submit(r->client, &q->http);
 }

@@ -124,6 +124,7 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	s3->config.http.slots = env->slots;
 	s3->config.http.loops = env->loops;
 	s3->config.http.throttling = env->throttling;
+	s3->config.http.billing = env->billing;
 	s3->config.http.ca_file = s3->config.ca_file;
 	s3->config.http.name = s3->config.bucket;
 	http_storage_open(&s3->http, &s3->config.http, ufs_s3.scheme,

@@ -156,6 +156,7 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 		.pool = pool_for(mounts, m),
 		.own = mounts->o.own,
 		.throttling = &out->throttling,
+		.billing = &mount_traffic(mounts, m->id)->billing,
 		.root_record = root_record,
 		.root_is_fixed = m->root_is_fixed,
 	};
@@ -387,6 +388,25 @@ void mount_put(struct open_mount *m)
 void open_mounts_forget(struct open_mounts *mounts)
 {
 	mounts_keep(mounts, &(struct mounts_reply){ 0 });
+}
+
+void open_mounts_count_requests(struct open_mounts *mounts)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&mounts->traffic, &at))) {
+		struct mount_traffic *t = slot->value;
+
+		for (int kind = 0; kind < BILLED_KINDS; kind++) {
+			const uint64_t n = billing_take(&t->billing, kind);
+
+			if (n)
+				mount_counts_add(&mounts->env->mount_counts,
+						 (uint32_t)slot->key,
+						 MOUNT_REQUESTS + kind, n);
+		}
+	}
 }
 
 schema_throttled_mount_array open_mounts_throttled(

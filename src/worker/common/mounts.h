@@ -45,6 +45,7 @@ struct mount_wait {
 /* What this worker knows about the path to a mount's storage. */
 struct mount_traffic {
 	struct storage_window reads, uploads;
+	struct billing billing;
 	/* A stream is running ahead on trust: see readahead/streams.c. */
 	bool trust_is_spent;
 };
@@ -105,6 +106,9 @@ bool mount_refresh(struct open_mounts *mounts, struct mount_wait *wait,
 /* Forgets all mounts, because the worker has joined another cluster. */
 void open_mounts_forget(struct open_mounts *mounts);
 void open_mounts_close(struct open_mounts *mounts);
+
+/* Moves the requests since the last call to env->mount_counts. */
+void open_mounts_count_requests(struct open_mounts *mounts);
 
 /* Lists the mounts whose storages throttle.  The result points into `out`. */
 schema_throttled_mount_array open_mounts_throttled(

@@ -184,6 +184,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.complete = changes.complete;
 	req.removed = changes.removed;
 	req.blocks = block_lists_next(&master->lists, hb->store, &req.added);
+	open_mounts_count_requests(hb->o.mounts);
 	mount_report_build(&hb->mounts, hb->env, &req);
 	if (hb->flush == FLUSH_DUE && !hb->env->mount_counts.first_changed)
 		hb->flush = FLUSH_SENT;

@@ -82,6 +82,7 @@ struct storage_call {
 	struct ufs_req query;  /* for stat and list */
 	struct ufs *ufs;       /* for `query`, unless it is NULL */
 	const struct err *err; /* the error of the last request, if it failed */
+	size_t n_missing; /* of write.paths, which do not count as deleted */
 
 	/* private */
 	struct list link;

@@ -21,10 +21,12 @@
 #include <sys/stat.h>
 
 #include "base/acl_limits.h"
+#include "base/amount.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "runtime/memory/job_memory.h"
+#include "runtime/report/metrics.h"
 #include "ufs/ufs_attempts.h"
 #include "ufs/ufs_temporary.h"
 #include "worker/common/storage_access.h"
@@ -86,6 +88,20 @@ static bool may_publish(struct ufs_write *write)
 	       atomic_load(&exec->lease_until_us);
 }
 
+/* The source of a move and a spilled upload are no loss to the user. */
+static void op_count_deleted(const struct storage_call *op)
+{
+	const uint32_t kind = op->exec->req->kind;
+	size_t n = 0;
+
+	if ((kind != PERSIST_OP_DELETE && kind != PERSIST_OP_DELETE_TREE) ||
+	    S_ISDIR(op->write.stat.mode))
+		return;
+	for (size_t i = 0; i < op->write.n_paths; i++)
+		n += !ufs_is_spill(op->write.paths[i]);
+	metric_add(METRIC_objects_deleted, excess(n, op->n_missing));
+}
+
 static void on_written(struct ufs_write *write, int code)
 {
 	struct storage_call *op =
@@ -94,6 +110,8 @@ static void on_written(struct ufs_write *write, int code)
 	op->exec->unsure |= write->unsure;
 	if (!code && ufs_condition_is_waived(&write->condition))
 		execution_warn_unchecked(op->exec);
+	if (!code)
+		op_count_deleted(op);
 	op_end(op, code, &write->err);
 }
 

@@ -79,6 +79,14 @@ static bool target_is_doomed(const struct target *t)
 	return t->state != TARGET_FOREIGN;
 }
 
+/* A batch that has failed may still have deleted most of its files. */
+static bool target_was_missing(const struct target *t, bool is_retry)
+{
+	return t->state == TARGET_MISSING &&
+	       !(is_retry && t->wanted->kind == REQUIRES_VERSION) &&
+	       !seen_is_symlink_version(t->wanted->version);
+}
+
 static void on_checked(struct storage_call *op, int code)
 {
 	struct removal *r = container_of(op, struct removal, op);
@@ -96,8 +104,10 @@ static void on_checked(struct storage_call *op, int code)
 
 		if (t->state == TARGET_UNCHECKED && t->wanted->kind)
 			execution_warn_unchecked(exec);
-		if (target_is_doomed(t))
-			r->doomed[n++] = t->path;
+		if (!target_is_doomed(t))
+			continue;
+		r->doomed[n++] = t->path;
+		op->n_missing += target_was_missing(t, exec->req->again);
 	}
 	op->write = (struct ufs_write){ .paths = r->doomed,
 					.n_paths = n,

@@ -6,7 +6,7 @@ import subprocess
 import urllib.request
 
 import data
-from acached import wait_for
+from acached import s3_options, wait_for
 from fileio import get
 from rgw import free_ports
 from web_ui import Web
@@ -63,6 +63,7 @@ def test_a_mountpoint_with_passthrough(cluster, bucket, workdir):
     assert cold["/a"]["fetched_bytes"] == size and cold["/a"]["cached"] == 3
     assert cold["/a"]["hits"] == 0 and cold["/a"]["misses"] >= 3
     assert cold["/a"]["storage_wait_ms"] >= 100
+    del cold["/b"]["requests"]
     assert {k: n for k, n in cold["/b"].items() if n} == {
         "fetched_bytes": MIB, "cached": 1}
     for n in (1, 2):  # The second time, the mountpoint has the descriptors.
@@ -190,3 +191,29 @@ def test_any_path_is_a_valid_label(cluster, workdir):
         "metrics", "acached_mount_hits")["master"]) == len(paths)
     text = cluster.admin("top", "-m", "-n", "1", "-i", "0.1").stdout
     assert text.count("\n") == 1 + len(paths) and "\x1b" not in text
+
+
+def test_requests_are_counted_for_each_mount(cluster, bucket):
+    """The leader looks up and lists, and the worker reads and writes."""
+    for key in "a/old", "b/old":
+        bucket.put(key, b"old")
+    cluster.start("-o", "writable")
+    for name in "ab":
+        cluster.fs("mount", "--writable", "/" + name, f"{bucket.uri}/{name}",
+                   *s3_options(bucket.proxy.endpoint))
+    bucket.proxy.reset()
+    assert os.listdir(cluster.at("a")) == ["old"]
+    assert get(cluster.at("a/old")) == b"old"
+    data.fill(cluster.at("a/new"), 10, "new")
+    cluster.fs("rm", "/a/old")
+    cluster.fs("persist", "/a")
+
+    def agree(mounts):
+        a, b = (mounts[path]["requests"] for path in ("/a", "/b"))
+        return ({kind: n - b[kind] for kind, n in a.items() if n > b[kind]} ==
+                bucket.proxy.counts()["requests"])
+
+    mounts = mounts_when(cluster, "the counts of the proxy", agree)
+    assert mounts["/a"]["requests"]["get"] == 1
+    wait_for("the metric", lambda: '{mount="/a",kind="put"} 1\n' in
+             cluster.admin("metrics", "acached_mount_requests").stdout)

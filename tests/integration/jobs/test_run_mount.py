@@ -112,12 +112,12 @@ def test_a_mount_persists_and_shares_the_cache_of_runs(desk, bucket):
     desk.use(bucket)
     said = desk.mount(*HELD)
     assert f"{desk.data} shows s3://" in said
-    assert "only `acached unmount` waits for uploads" in said
+    assert "is writable; only `acached unmount` waits for uploads" in said
     (desk.data / "out").write_text((desk.data / "in").read_text() * 2)
     said = desk.unmount()
     assert stored(bucket, "out") == b"inputinput"
     assert "read 5B, fetched 5B from the storage, and wrote 10B" in said
-    assert len(said.splitlines()) == 2
+    assert len(said.splitlines()) == 3
     desk.await_end()
     assert "is not mounted" in desk.unmount(status=125)
 

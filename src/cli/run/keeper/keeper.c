@@ -19,6 +19,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cli/run/keeper/summary_file.h"
 #include "cli/run/keeper/writers.h"
 #include "cli/run/meeting/meeting_room.h"
 #include "cli/run/meeting/slurm.h"
@@ -26,6 +27,7 @@
 #include "cli/run/run_s3.h"
 #include "cli/run/space/cache_command.h"
 #include "cli/run/space/headroom.h"
+#include "cli/text.h"
 #include "launch/process.h"
 #include "launch/signals.h"
 #include "launch/supervisor.h"
@@ -341,6 +343,24 @@ static void keeper_say_cluster(struct keeper *k)
 	fputc('\n', out);
 }
 
+static void keeper_say_writable(struct keeper *k)
+{
+	for (unsigned i = 0; i < k->o->n_storages; i++) {
+		const struct run_storage *s = &k->o->storages[i];
+
+		if (s->writable)
+			fprintf(k->cli.errors,
+				"acached: %s is writable at %s; --read-only "
+				"protects it\n",
+				TEXT_PATH(s->shown_ufs),
+				TEXT_PATH(s->mountpoint));
+	}
+	if (k->o->s3)
+		fprintf(k->cli.errors,
+			"acached: through --s3, each bucket is writable that "
+			"your credentials may change\n");
+}
+
 static pid_t keeper_last_mountpoint(const struct keeper *k)
 {
 	const unsigned n = k->o->n_storages;
@@ -381,8 +401,10 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 	struct tasks *t = &k->tasks;
 	bool has_said = false;
 
-	if (k->plan->is_master && !k->o->quiet && !k->o->is_mount)
+	if (k->plan->is_master && !k->o->quiet && !k->o->is_mount) {
 		keeper_say_cluster(k);
+		keeper_say_writable(k);
+	}
 	snprintf(m.text, sizeof(m.text), "%s", k->plan->state_dir);
 	snprintf(m.master, sizeof(m.master), "%s", k->plan->master);
 	snprintf(m.host_name, sizeof(m.host_name), "%s", keeper_host_name(k));
@@ -485,6 +507,24 @@ static void keeper_gather_summaries(struct keeper *k)
 	free(line);
 }
 
+/* A summary that cannot be written loses no data, so the job still succeeds. */
+static void keeper_summarize(struct keeper *k, uint64_t start_ms,
+			     uint64_t end_ms)
+{
+	const unsigned nodes = k->launcher->nodes;
+	char *text = summary_text(&k->summary, nodes, start_ms, end_ms);
+	struct err err;
+
+	if (!k->o->quiet)
+		fputs(text, k->cli.errors);
+	free(text);
+	if (k->o->s3)
+		run_s3_summarize(k);
+	if (k->o->summary_file && summary_file_write(k->o, &k->summary, nodes,
+						     start_ms, end_ms, &err))
+		keeper_warn(k, TEXT_PATH(err.msg));
+}
+
 static void keeper_run_job(struct keeper *k, struct collector *collector,
 			   uint64_t begin_ms)
 {
@@ -523,15 +563,8 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 	disk_watch_conclude(&k->disk_watch, &k->summary);
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
-	if (started && k->plan->is_master && !k->o->quiet) {
-		char *text = summary_text(&k->summary, k->launcher->nodes,
-					  start_ms, clock_now_ms() - end_ms);
-
-		fputs(text, k->cli.errors);
-		free(text);
-	}
-	if (started && k->plan->is_master && k->o->s3)
-		run_s3_summarize(k);
+	if (started && k->plan->is_master)
+		keeper_summarize(k, start_ms, clock_now_ms() - end_ms);
 	/* A node that was given up may still have closed a file. */
 	meeting_close(k->meeting, !persisted        ? MEETING_UNCHANGED
 				  : k->failure.code ? MEETING_PERSISTED

@@ -329,6 +329,8 @@ int keeper_stop_role(struct keeper *k, unsigned role)
 
 	if (!c->pid)
 		return 0;
+	if (keeper_has_served(k) && role == KEEPER_WORKER && k->o->s3)
+		summary_collect(&k->summary, k->plan->state_dir, "api");
 	if (keeper_has_served(k) && role < KEEPER_FUSE)
 		summary_collect(&k->summary, k->plan->state_dir,
 				role_name(role));

@@ -2,6 +2,7 @@
 
 #include "cli/run/keeper/summary.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +11,7 @@
 #include "base/mem.h"
 #include "base/size.h"
 #include "cli/cli.h"
+#include "codec/text.h"
 #include "launch/node.h"
 #include "runtime/loop/timeout.h"
 
@@ -20,7 +22,10 @@
 	"acached: these figures are incomplete, because some processes did " \
 	"not report\n"
 
-/* Sums a metric over its labels. */
+/* In a node's line, it precedes the `counts`. */
+#define COUNTS_MARK '\f'
+
+/* Sums a metric over its labels, unless `name` has them. */
 static double summary_metric(const char *text, const char *name)
 {
 	const size_t len = strlen(name);
@@ -33,12 +38,31 @@ static double summary_metric(const char *text, const char *name)
 	return sum;
 }
 
+/* Masters and workers both send requests, and so does the gateway. */
+static void summary_add_requests(struct summary *s, const char *text)
+{
+	char name[64];
+
+	for (int kind = 0; kind < BILLED_KINDS; kind++) {
+		snprintf(name, sizeof(name),
+			 "acached_ufs_calls_total{kind=\"%s\"}",
+			 billed_kind_name(kind));
+		s->counts[SUMMARY_REQUESTS + kind] +=
+			(uint64_t)summary_metric(text, name);
+	}
+	s->counts[SUMMARY_DELETED] += (uint64_t)summary_metric(
+		text, "acached_ufs_destroyed_objects_total{by=\"delete\"}");
+	s->counts[SUMMARY_REPLACED] += (uint64_t)summary_metric(
+		text, "acached_ufs_destroyed_objects_total{by=\"replace\"}");
+}
+
 static void summary_add(struct summary *s, const char *role, const char *text)
 {
 	const double throttled_s =
 		summary_metric(text, "acached_ufs_throttled_seconds_total");
 
 	s->throttled_ms = MAX(s->throttled_ms, (uint64_t)(1000 * throttled_s));
+	summary_add_requests(s, text);
 	if (strcmp(role, "fuse") == 0) {
 		s->mountpoints++;
 		s->open_requests += (uint64_t)summary_metric(
@@ -54,13 +78,14 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 					   "acached_fuse_busy_seconds_sum"));
 	} else if (strcmp(role, "worker") == 0) {
 		s->workers++;
+		s->counts[SUMMARY_NODES]++;
 		s->granted_bytes += (uint64_t)summary_metric(
 			text, "acached_granted_open_bytes_total");
 		s->shared_bytes += (uint64_t)summary_metric(
 			text, "acached_pool_read_bytes_total");
 		s->fetched_bytes += (uint64_t)summary_metric(
 			text, "acached_fetched_bytes_total");
-	} else {
+	} else if (strcmp(role, "master") == 0) {
 		s->masters++;
 		s->persisted_bytes += (uint64_t)summary_metric(
 			text, "acached_persisted_bytes_total");
@@ -117,15 +142,21 @@ bool summary_has_open_request(const char *state_dir)
 
 char *summary_encode(const struct summary *s)
 {
+	struct text t = { 0 };
+
 	_Static_assert(JOB_S3_COUNTERS == 5, "encode and merge all counters");
-	return mem_printf(
-		"%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-		" %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-		" %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
-		s->read_bytes, s->fetched_bytes, s->persisted_bytes, s->wait_ms,
-		s->mountpoints, s->workers, s->s3[0], s->s3[1], s->s3[2],
-		s->s3[3], s->throttled_ms, s->s3[4], s->shared_bytes,
-		s->slow_disk.wait_ms, s->slow_disk.text);
+	text_addf(&t,
+		  "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+		  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+		  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %s%c",
+		  s->read_bytes, s->fetched_bytes, s->persisted_bytes,
+		  s->wait_ms, s->mountpoints, s->workers, s->s3[0], s->s3[1],
+		  s->s3[2], s->s3[3], s->throttled_ms, s->s3[4],
+		  s->shared_bytes, s->slow_disk.wait_ms, s->slow_disk.text,
+		  COUNTS_MARK);
+	for (size_t i = 0; i < SUMMARY_COUNTS; i++)
+		text_addf(&t, " %" PRIu64, s->counts[i]);
+	return t.at;
 }
 
 static void summary_merge_disk(struct slow_disk *d, const char *rest)
@@ -137,7 +168,9 @@ static void summary_merge_disk(struct slow_disk *d, const char *rest)
 	if (wait_ms <= d->wait_ms)
 		return;
 	d->wait_ms = wait_ms;
-	snprintf(d->text, sizeof(d->text), "%s", text + strspn(text, " "));
+	text += strspn(text, " ");
+	snprintf(d->text, sizeof(d->text), "%.*s",
+		 (int)(strchrnul(text, COUNTS_MARK) - text), text);
 }
 
 void summary_merge(struct summary *s, const char *line)
@@ -159,83 +192,144 @@ void summary_merge(struct summary *s, const char *line)
 	sum.s3[4] += strtoull(end, &end, 10);
 	sum.shared_bytes += strtoull(end, &end, 10);
 	summary_merge_disk(&sum.slow_disk, end);
+	end = strrchr(end, COUNTS_MARK);
+	for (size_t i = 0; end && i < SUMMARY_COUNTS; i++)
+		sum.counts[i] += strtoull(end, &end, 10); /* \f is a space. */
 	*s = sum;
 }
 
-static char *summary_figures(const struct summary *s, unsigned nodes,
-			     uint64_t start_ms, uint64_t end_ms)
+bool summary_is_complete(const struct summary *s, unsigned nodes)
 {
-	const bool is_complete =
-		(s->has_no_mountpoint || s->mountpoints >= nodes) &&
-		s->workers >= nodes && s->masters;
-	const uint64_t wait_ms =
-		s->mountpoints ? s->wait_ms / MIN(s->mountpoints, nodes) : 0;
-	char read[32], fetched[32], persisted[32], who[32] = "";
-	char throttled[80] = "", shared[96] = "", size[32];
+	return (s->has_no_mountpoint || s->mountpoints >= nodes) &&
+	       s->counts[SUMMARY_NODES] >= nodes && s->masters;
+}
 
-	text_size(size, sizeof(size), s->shared_bytes);
-	if (s->shared_bytes)
-		snprintf(
-			shared, sizeof(shared),
-			"acached: %s came from the caches of your other jobs\n",
-			size);
-	if (s->throttled_ms >= 1000)
-		snprintf(throttled, sizeof(throttled),
-			 "acached: the storage throttled requests for %.1f s\n",
-			 (double)s->throttled_ms / 1000);
+uint64_t summary_wait_ms(const struct summary *s, unsigned nodes)
+{
+	return s->mountpoints ? s->wait_ms / MIN(s->mountpoints, nodes) : 0;
+}
+
+/* ---- the text ---- */
+
+static const char *plural(uint64_t n)
+{
+	return n == 1 ? "" : "s";
+}
+
+static void summary_say_destroyed(struct text *t, const struct summary *s)
+{
+	const uint64_t deleted = s->counts[SUMMARY_DELETED];
+	const uint64_t replaced = s->counts[SUMMARY_REPLACED];
+
+	if (!deleted && !replaced)
+		return;
+	text_add(t, "acached:");
+	if (deleted)
+		text_addf(t, " deleted %" PRIu64 " object%s%s", deleted,
+			  plural(deleted), replaced ? " and" : "");
+	if (replaced)
+		text_addf(t, " replaced %" PRIu64 " object%s", replaced,
+			  plural(replaced));
+	text_add(t, " in the storage\n");
+}
+
+/* A directory as the storage gets no requests. */
+static void summary_say_requests(struct text *t, const struct summary *s)
+{
+	const uint64_t *n = s->counts + SUMMARY_REQUESTS;
+	const uint64_t total = billed_total(n);
+	char separator = ':';
+
+	if (!total)
+		return;
+	text_addf(t, "acached: sent %" PRIu64 " request%s to the storage",
+		  total, plural(total));
+	for (int kind = 0; kind < BILLED_KINDS; kind++) {
+		if (!n[kind])
+			continue;
+		text_addf(t, "%c %" PRIu64 " ", separator, n[kind]);
+		for (const char *c = billed_kind_name(kind); *c; c++)
+			text_addf(t, "%c", toupper(*c));
+		separator = ',';
+	}
+	text_add(t, "\n");
+}
+
+static void summary_say_bytes(struct text *t, const struct summary *s,
+			      unsigned nodes)
+{
+	char read[32], fetched[32], persisted[32], who[32] = "";
+
 	text_size(read, sizeof(read), s->read_bytes + s->s3[JOB_S3_READ_BYTES]);
 	text_size(fetched, sizeof(fetched), s->fetched_bytes);
 	text_size(persisted, sizeof(persisted), s->persisted_bytes);
-	if (s->has_no_mountpoint)
-		return mem_printf("acached: read %s through the cache, which "
-				  "fetched %s from the storage\n"
-				  "acached: waited %.1f s to start, and %.1f s "
-				  "to finish\n%s%s%s",
-				  read, fetched, (double)start_ms / 1000,
-				  (double)end_ms / 1000, shared, throttled,
-				  is_complete ? "" : INCOMPLETE);
 	if (nodes > 1)
 		snprintf(who, sizeof(who), "%u nodes ", nodes);
-	return mem_printf("acached: %sread %s, fetched %s from the storage, "
-			  "and wrote %s to it\n"
-			  "acached: waited %.1f s to start, %.1f s%s for "
-			  "files, and %.1f s to finish\n%s%s%s",
-			  who, read, fetched, persisted,
-			  (double)start_ms / 1000, (double)wait_ms / 1000,
-			  nodes > 1 ? " per node" : "", (double)end_ms / 1000,
-			  shared, throttled, is_complete ? "" : INCOMPLETE);
+	if (s->has_no_mountpoint)
+		text_addf(t,
+			  "acached: read %s through the cache, which fetched "
+			  "%s from the storage\n",
+			  read, fetched);
+	else
+		text_addf(t,
+			  "acached: %sread %s, fetched %s from the storage, "
+			  "and wrote %s to it\n",
+			  who, read, fetched, persisted);
 }
 
-/* Takes over `text`. */
-static char *summary_add_scratch(char *text, const struct scratch_summary *s)
+static void summary_say_rest(struct text *t, const struct summary *s,
+			     unsigned nodes)
 {
-	char size[32], *all;
+	char size[32];
 
-	if (!s->is_known)
-		return text;
-	text_size(size, sizeof(size), s->bytes);
-	all = mem_printf("%sacached: discarded %" PRIu64
-			 " scratch file%s (%s)\n",
-			 text, s->files, s->files == 1 ? "" : "s", size);
-	free(text);
-	return all;
+	text_size(size, sizeof(size), s->shared_bytes);
+	if (s->shared_bytes)
+		text_addf(
+			t,
+			"acached: %s came from the caches of your other jobs\n",
+			size);
+	if (s->throttled_ms >= 1000)
+		text_addf(
+			t,
+			"acached: the storage throttled requests for %.1f s\n",
+			(double)s->throttled_ms / 1000);
+	if (!summary_is_complete(s, nodes))
+		text_add(t, INCOMPLETE);
+	text_size(size, sizeof(size), s->scratch.bytes);
+	if (s->scratch.is_known)
+		text_addf(t,
+			  "acached: discarded %" PRIu64
+			  " scratch file%s (%s)\n",
+			  s->scratch.files, plural(s->scratch.files), size);
+}
+
+static void summary_say_disk(struct text *t, const struct summary *s,
+			     unsigned nodes)
+{
+	if (!s->slow_disk.nodes)
+		return;
+	text_add(t, "acached: the job waited mostly for the cache disk");
+	if (nodes > 1)
+		text_addf(t, " on %u of %u nodes", s->slow_disk.nodes, nodes);
+	text_addf(t, ": %s\n", s->slow_disk.text);
 }
 
 char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 		   uint64_t end_ms)
 {
-	char *figures = summary_add_scratch(
-		summary_figures(s, nodes, start_ms, end_ms), &s->scratch);
-	char where[48] = "", *text;
+	struct text t = { 0 };
 
-	if (!s->slow_disk.nodes)
-		return figures;
-	if (nodes > 1)
-		snprintf(where, sizeof(where), " on %u of %u nodes",
-			 s->slow_disk.nodes, nodes);
-	text = mem_printf(
-		"%sacached: the job waited mostly for the cache disk%s: %s\n",
-		figures, where, s->slow_disk.text);
-	free(figures);
-	return text;
+	summary_say_destroyed(&t, s);
+	summary_say_requests(&t, s);
+	summary_say_bytes(&t, s, nodes);
+	text_addf(&t, "acached: waited %.1f s to start, ",
+		  (double)start_ms / 1000);
+	if (!s->has_no_mountpoint)
+		text_addf(&t, "%.1f s%s for files, ",
+			  (double)summary_wait_ms(s, nodes) / 1000,
+			  nodes > 1 ? " per node" : "");
+	text_addf(&t, "and %.1f s to finish\n", (double)end_ms / 1000);
+	summary_say_rest(&t, s, nodes);
+	summary_say_disk(&t, s, nodes);
+	return t.at;
 }

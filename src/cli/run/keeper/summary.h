@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/billing.h"
 #include "launch/job_s3.h"
 
 /* The nodes that have waited mostly for their cache disks (disk_watch.h). */
@@ -24,13 +25,22 @@ struct scratch_summary {
 	uint64_t files, bytes;
 };
 
+/* The sums that nodes of release 0.9.0 do not send.  Add only at the end. */
+enum summary_count {
+	SUMMARY_NODES, /* that have sent these */
+	SUMMARY_DELETED,
+	SUMMARY_REPLACED,
+	SUMMARY_REQUESTS, /* and the following, by enum billed_kind */
+	SUMMARY_COUNTS = SUMMARY_REQUESTS + BILLED_KINDS
+};
+
 /* Initialize to zero. */
 struct summary {
 	uint64_t read_bytes, fetched_bytes, persisted_bytes;
 	uint64_t shared_bytes; /* taken from the caches of other jobs */
 	uint64_t wait_ms;      /* summed over the mountpoints */
 	uint64_t mountpoints, workers, masters; /* that have answered */
-	uint64_t s3[JOB_S3_COUNTERS];
+	uint64_t s3[JOB_S3_COUNTERS], counts[SUMMARY_COUNTS];
 	uint64_t throttled_ms; /* the longest of any process */
 	/* Only of this node: files that clients have opened to read directly.
 	 */
@@ -41,8 +51,8 @@ struct summary {
 	bool has_no_mountpoint;
 };
 
-/* Adds the counters of `role` ("fuse", "worker" or "master") if it runs in
- * `state_dir` and answers within 3 s.  Call it once, just before the role
+/* Adds the counters of `role` ("fuse", "api", "worker" or "master") if it runs
+ * in `state_dir` and answers within 3 s.  Call it once, just before the role
  * stops: a worker fetches for other nodes until all of them are done. */
 void summary_collect(struct summary *s, const char *state_dir,
 		     const char *role);
@@ -54,6 +64,11 @@ bool summary_has_open_request(const char *state_dir);
 char *summary_encode(const struct summary *s);
 /* Adds another node's line.  Ignores a malformed one. */
 void summary_merge(struct summary *s, const char *line);
+
+/* Whether all processes of the job's `nodes` have reported. */
+bool summary_is_complete(const struct summary *s, unsigned nodes);
+/* The wait for files of an average node. */
+uint64_t summary_wait_ms(const struct summary *s, unsigned nodes);
 
 /* Returns the lines for standard error, which the caller frees.  `start_ms` is
  * the time before the command began, and `end_ms` the time since it ended. */

@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/run/keeper/summary_file.h"
 #include "cli/run/mount/folder.h"
 #include "cli/run/mount/holder.h"
 #include "cli/run/space/headroom.h"
@@ -157,6 +158,8 @@ static uint64_t mount_hash_options(const struct run_options *o)
 	run_words_add(&words, "metadata.cache-disk=");
 	if (o->scratch)
 		run_words_add(&words, "scratch");
+	if (o->summary_file)
+		run_words_add(&words, "summary=%s", o->summary_file);
 	run_words_add(&words, "cache-dir=%s", o->cache_dir ? o->cache_dir : "");
 	hash = mount_hash_words(&words) +
 	       mount_hash_storage_options(o->settings->ufs_options) +
@@ -245,12 +248,14 @@ static void mount_say_ready(const struct cli *cli, const struct run_options *o,
 	if (!cli->quiet)
 		fprintf(stderr, "acached: %s %sshows %s%s\n",
 			TEXT_PATH(o->storages->mountpoint),
-			is_new ? "" : "already ", TEXT_PATH(o->storages->ufs),
-			!o->writable ? ""
-			: o->foreground
-				? "; only `acached unmount`, SIGINT and "
-				  "SIGTERM wait for uploads"
-				: "; only `acached unmount` waits for uploads");
+			is_new ? "" : "already ",
+			TEXT_PATH(o->storages->shown_ufs),
+			!o->writable    ? ""
+			: o->foreground ? ", which is writable; only `acached "
+					  "unmount`, SIGINT and "
+					  "SIGTERM wait for uploads"
+					: ", which is writable; only `acached "
+					  "unmount` waits for uploads");
 }
 
 struct foreground {
@@ -351,7 +356,8 @@ int mount_main(int argc, char **argv)
 	settings_isolate();
 	rv = storages_resolve(&o, &cli.err);
 	o.default_refresh = mount_default_refresh(s);
-	if (rv || settings_load(&settings, &o, &cli.err))
+	if (rv || summary_file_resolve(&o, &cli.err) ||
+	    settings_load(&settings, &o, &cli.err))
 		return cli_misuse(&cli, "%s",
 				  without_prefix(cli.err.msg, "--ufs "));
 	o.settings = &settings;

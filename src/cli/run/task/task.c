@@ -12,6 +12,7 @@
 #include "cli/commands.h"
 #include "cli/persist_wait.h"
 #include "cli/run/keeper/keeper.h"
+#include "cli/run/keeper/summary_file.h"
 #include "cli/run/meeting/slurm.h"
 #include "cli/run/run.h"
 #include "cli/run/run_s3.h"
@@ -361,7 +362,8 @@ static int task_check(struct run_task *t)
 {
 	int status;
 
-	if (storages_resolve(&t->o, &t->cli.err))
+	if (storages_resolve(&t->o, &t->cli.err) ||
+	    summary_file_resolve(&t->o, &t->cli.err))
 		return cli_misuse(&t->cli, "%s", t->cli.err.msg);
 	status = job_command_check(&t->o, &t->cli.err);
 	if (status)

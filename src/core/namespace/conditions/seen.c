@@ -370,6 +370,14 @@ bool seen_has_op(const struct namespace *ns, uint64_t op)
 	return seen_find(ns, SEEN_TARGET, op) != 0;
 }
 
+bool seen_has_object(const struct namespace *ns, uint64_t op)
+{
+	const struct expectation *e =
+		expectation_at(ns, seen_find(ns, SEEN_TARGET, op));
+
+	return e && (e->kind == REQUIRES_VERSION || e->is_link);
+}
+
 bool persist_ops_expected(const struct namespace *ns,
 			  const struct persist_op_view *op,
 			  struct persist_op_condition *out)

@@ -37,6 +37,9 @@ bool persist_ops_seen(const struct namespace *ns,
 bool persist_ops_expected(const struct namespace *ns,
 			  const struct persist_op_view *op,
 			  struct persist_op_condition *out);
+/* Whether the operation's name is expected to have a file or link, even if it
+ * gets no condition for that. */
+bool seen_has_object(const struct namespace *ns, uint64_t op);
 /* Whether the operation shares the expectation of its name.  One from before
  * FORMAT_0_10 does not, so later operations know nothing about its object. */
 bool seen_has_op(const struct namespace *ns, uint64_t op);

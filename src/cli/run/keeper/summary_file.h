@@ -1,0 +1,14 @@
+/* The file of --summary-json.  acached-json(7) describes its fields. */
+#pragma once
+
+#include "cli/run/keeper/summary.h"
+#include "cli/run/options.h"
+
+/* Makes o->summary_file absolute, and refuses one that could not be written at
+ * the end.  The mountpoints must be resolved. */
+int summary_file_resolve(struct run_options *o, struct err *err) MUST_CHECK;
+
+/* Creates missing directories.  The numbers are as for summary_text(). */
+int summary_file_write(const struct run_options *o, const struct summary *s,
+		       unsigned nodes, uint64_t start_ms, uint64_t end_ms,
+		       struct err *err) MUST_CHECK;
