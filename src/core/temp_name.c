@@ -9,6 +9,8 @@
 
 #define COPY_PREFIX ".copying-"
 
+enum { RANDOM_DIGITS = 16 };
+
 /* Length of `path` up to and including its last slash; 0 if it has none. */
 static int directory_len(const char *path)
 {
@@ -56,4 +58,38 @@ bool temp_name_is_upload_or_copy(const void *name, size_t len)
 {
 	return temp_name_is_upload(name, len) ||
 	       has_prefix(name, len, COPY_PREFIX);
+}
+
+static size_t count_hex_digits(const char *at, const char *end)
+{
+	const char *p = at;
+
+	while (p < end &&
+	       ((*p >= '0' && *p <= '9') || (*p >= 'a' && *p <= 'f')))
+		p++;
+	return (size_t)(p - at);
+}
+
+/* Whether the text is a number as PRIx64 prints it. */
+static bool is_unpadded_number(const char *at, const char *end)
+{
+	return at < end && *at != '0' && end - at <= RANDOM_DIGITS &&
+	       at + count_hex_digits(at, end) == end;
+}
+
+bool temp_name_is_generated(const void *name, size_t len)
+{
+	const bool is_upload = temp_name_is_upload(name, len);
+	const char *at = name, *end = at + len;
+	size_t digits;
+
+	if (!temp_name_is_upload_or_copy(name, len))
+		return false;
+	at += strlen(is_upload ? TEMP_NAME_UPLOAD_PREFIX : COPY_PREFIX);
+	digits = count_hex_digits(at, end);
+	if (at + digits == end)
+		return digits == RANDOM_DIGITS;
+	return !is_upload && at[digits] == '-' &&
+	       is_unpadded_number(at, at + digits) &&
+	       is_unpadded_number(at + digits + 1, end);
 }

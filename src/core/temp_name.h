@@ -41,3 +41,5 @@ char *temp_name_for_job(const char *path, uint64_t job,
 bool temp_name_is_reserved(const void *name, size_t len);
 bool temp_name_is_upload(const void *name, size_t len);
 bool temp_name_is_upload_or_copy(const void *name, size_t len);
+/* Those test only the prefix.  This requires the whole form of such a name. */
+bool temp_name_is_generated(const void *name, size_t len);

@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/links/links.h"
+#include "core/temp_name.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/step_changes.h"
 #include "master/persist/step_order.h"
@@ -103,13 +104,15 @@ struct step_change *change_of_entry(const struct steps *all, uint64_t ino)
 /* ---- describing a change ---- */
 
 /* Files are similar if they have the same extension, and agree in being
- * numbered, hidden and empty. */
+ * numbered, hidden and empty.  All temporary files are similar. */
 static uint64_t shape_of(const struct step_change *c, schema_bytes name)
 {
 	const unsigned char *bytes = name.ptr;
 	uint8_t shape[] = { 0, false, name_is_hidden(name), !c->length };
 	unsigned extension = 0;
 
+	if (c->is_temporary)
+		return XXH3_64bits_withSeed("", 0, c->dir);
 	for (size_t i = 0; i < name.len; i++) {
 		if (bytes[i] >= '0' && bytes[i] <= '9')
 			shape[1] = true;
@@ -129,6 +132,7 @@ static void change_set_name(const struct steps *all, struct step_change *c,
 	const struct step_node *n = node_of_dir(all, dir_scope(all, c->dir));
 
 	c->name = XXH3_64bits_withSeed(name.ptr, name.len, c->dir);
+	c->is_temporary = temp_name_is_generated(name.ptr, name.len);
 	c->shape = shape_of(c, name);
 	c->is_small = c->kind == KIND_MOVE;
 	if (c->kind == KIND_FILE && c->length < SMALL_MAX_BYTES)

@@ -166,6 +166,18 @@ bool step_is_ready(struct step *s)
 	return !step_is_far_ahead(s);
 }
 
+/* Storing it now would cost a copy and a delete, and make the next step one
+ * that destroys.  Its copy or upload has not returned, so no change of the step
+ * depends on it.  After QUIET_MS, its writer may have died. */
+bool change_awaits_rename(const struct step_change *c)
+{
+	const struct step *s = c->step;
+
+	return c->kind == KIND_FILE && c->is_temporary && !c->is_renamed &&
+	       !s->awaited && !s->destroys && c->changed_ms &&
+	       step_age_ms(s, c->changed_ms) < QUIET_MS;
+}
+
 /* A directory that is still empty stays behind while the job may fill it. */
 bool change_is_in_cut(const struct step_change *c)
 {

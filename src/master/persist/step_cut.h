@@ -16,5 +16,8 @@
 bool step_is_due(const struct step *s);
 /* Whether to cut a due step now.  If not, it may have been merged and freed. */
 bool step_is_ready(struct step *s);
-/* Whether a cut claims the entry, or leaves it to the next step. */
+/* Whether it is a temporary file (core/temp_name.h) that a cut leaves to the
+ * next step. */
+bool change_awaits_rename(const struct step_change *c);
+/* Whether a cut claims any other entry, or leaves it too. */
 bool change_is_in_cut(const struct step_change *c);

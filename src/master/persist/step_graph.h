@@ -67,8 +67,10 @@ struct step_change {
 	uint64_t since, at;   /* positions of its first and last modification */
 	uint64_t ms;          /* the time of `since` */
 	uint64_t changed_ms; /* that of `at`; 0 if it is from an earlier term */
+	uint64_t left_at;    /* the cut that left it for its rename, or 0 */
 	bool destroys;       /* It may remove or replace something. */
 	bool is_small;       /* It may be a marker or a pointer. */
+	bool is_temporary;   /* Its name is that of a copy or an upload. */
 	bool is_renamed;     /* It has got its name by a rename. */
 	bool overwrites;     /* Its name has a stored file, and so no link. */
 	bool is_through;     /* Its writer waits, so nothing follows it. */

@@ -140,7 +140,11 @@ static void step_cut(struct step *s)
 		return;
 	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
 		has_work |= c->op != NULL;
-		if (!c->op && change_is_in_cut(c))
+		if (c->op)
+			continue;
+		c->left_at =
+			change_awaits_rename(c) ? steps_position(s->all) : 0;
+		if (!c->left_at && change_is_in_cut(c))
 			number_add(claims, c->ino);
 	}
 	if (claims->n == before && !has_work)
@@ -174,6 +178,9 @@ static void step_examine_open(struct step *s)
  * committed by a call that was still in progress when the claims were
  * submitted.  No change of the step can have followed that call, so the file
  * may stay behind. So may one whose claim must wait for a conditional move.
+ *
+ * So may a file that the cut has left for its rename, unless the step has begun
+ * to destroy: that rename may have replaced something.
  */
 static bool step_is_claimed(const struct step *s, uint64_t cut_at)
 {
@@ -181,6 +188,7 @@ static bool step_is_claimed(const struct step *s, uint64_t cut_at)
 
 	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
 		if (!c->op && c->kind == KIND_FILE && c->since <= cut_at &&
+		    (c->left_at != cut_at || s->destroys) &&
 		    backlog_get(steps_tree(s->all), c->ino, &b) &&
 		    (b.op || b.backlog != BACKLOG_CLAIMED))
 			return false;

@@ -56,6 +56,34 @@ static void names_are_recognised_by_their_prefix(void **state ATTR_UNUSED)
 	assert_false(temp_name_is_reserved(".acached-x", 8));
 }
 
+static void only_whole_forms_count_as_generated(void **state ATTR_UNUSED)
+{
+	static const struct {
+		const char *name;
+		bool generated;
+	} cases[] = {
+		{ ".acached-upload-00000000000000ab", true },
+		{ ".copying-00000000000000ab", true },
+		{ ".copying-1f-2e", true },
+		{ ".acached-upload-1-2", false },
+		{ ".copying-", false },
+		{ ".copying-1", false },
+		{ ".copying-1-", false },
+		{ ".copying--1", false },
+		{ ".copying-2027-01", false },
+		{ ".copying-1-2.json", false },
+		{ ".copying-00000000000000abc", false },
+		{ ".copying-notes", false },
+		{ "00000000000000ab", false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
+		assert_int_equal(temp_name_is_generated(cases[i].name,
+							strlen(cases[i].name)),
+				 cases[i].generated);
+}
+
 TEST_MAIN(TEST(names_have_the_released_formats),
 	  TEST(a_copy_is_written_beside_its_destination),
-	  TEST(names_are_recognised_by_their_prefix))
+	  TEST(names_are_recognised_by_their_prefix),
+	  TEST(only_whole_forms_count_as_generated))

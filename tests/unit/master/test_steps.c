@@ -6,10 +6,12 @@
 #include "persist_fixture.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "core/namespace/persist/persist_ops.h"
+#include "core/temp_name.h"
 #include "wire/format.h"
 
 enum { STEP_WAIT_MS = 120000 };
@@ -704,8 +706,79 @@ static void a_new_file_replaces_one_that_reappears(void **state)
 	}
 }
 
+/* ---- copies ---- */
+
+/* The result is valid until the next call. */
+static const char *temporary(unsigned number)
+{
+	static char path[64];
+	char *name =
+		temp_name_for_copy("f", number * UINT64_C(0x9e3779b97f4a7c15));
+
+	snprintf(path, sizeof(path), "%s", name);
+	free(name);
+	return path;
+}
+
+/* Copies without a pause until the step has ended by its age and is stored.
+ * Two files always await their rename.  Returns the number of the last one. */
+static unsigned copy_beyond_a_step(void)
+{
+	unsigned i;
+
+	for (i = 0; i < 180; i++) {
+		write_file(temporary(i), i, 10, FIRST);
+		if (i >= 2)
+			move(temporary(i - 2), numbered("f", i - 2));
+		run(100);
+	}
+	assert_true(bucket_has("f0"));
+	return i - 1;
+}
+
+static void a_cut_leaves_files_that_await_their_rename(void **state ATTR_UNUSED)
+{
+	unsigned last;
+
+	start();
+	last = copy_beyond_a_step();
+	assert_null(strstr(bucket_paths(), ".copying-"));
+	move(temporary(last - 1), numbered("f", last - 1));
+	run(LONG_MS);
+	for (unsigned i = 0; i < last; i++)
+		assert_stored(numbered("f", i), i, 10);
+	/* The copy was killed before its last rename. */
+	assert_stored(temporary(last), last, 10);
+	assert_int_equal(bucket()->puts, last + 1);
+}
+
+static void a_wait_covers_files_that_await_their_rename(
+	void **state ATTR_UNUSED)
+{
+	start();
+	write_file(temporary(1), 1, 10, FIRST);
+	write_file("f", 1, 10, FIRST);
+	assert_in_range(persist(""), 0, 10 * TRIP_MS);
+	assert_stored(temporary(1), 1, 10);
+}
+
+static void temporary_files_form_a_series(void **state ATTR_UNUSED)
+{
+	enum { FILES = 40 };
+
+	start();
+	for (unsigned i = 0; i < FILES; i++)
+		write_file(temporary(i), i, 10, FIRST);
+	write_file("_SUCCESS", 1, 10, FIRST);
+	assert_in_range(persist(""), 0, 10 * TRIP_MS);
+	for (unsigned i = 0; i < FILES; i++)
+		assert_stored(temporary(i), i, 10);
+}
+
 TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
-	  FLAT(outdated_saves_are_skipped),
+	  FLAT(a_cut_leaves_files_that_await_their_rename),
+	  FLAT(a_wait_covers_files_that_await_their_rename),
+	  FLAT(temporary_files_form_a_series), FLAT(outdated_saves_are_skipped),
 	  cmocka_unit_test(saves_with_pauses_are_stored),
 	  FLAT(a_move_that_may_have_overtaken_is_fenced),
 	  cmocka_unit_test(a_new_file_replaces_one_that_reappears),
