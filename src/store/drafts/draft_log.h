@@ -43,8 +43,8 @@ struct draft_folder {
 	/* Syncing a new file also makes its directory entry durable. */
 	bool syncs_names;
 	struct draft_pages pages;
-	/* The batch that takes further closes, or NULL.  Only for the loop. */
-	struct close_batch *closes;
+	/* The batch that takes further jobs, or NULL.  Only for the loop. */
+	struct job_batch *batch;
 
 	/* Group commit: one fsync of the folder serves all waiting threads. */
 	struct mutex sync_mutex;

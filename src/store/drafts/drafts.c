@@ -8,8 +8,9 @@
  * files, and need no lock.
  *
  * Jobs of different logs run in parallel.  There are enough threads for the
- * file system to combine many syncs into one group commit.  Closes arrive in
- * groups and cost less than waking a thread, so a batch of them shares one.
+ * file system to combine many syncs into one group commit.  Closes, and drops
+ * of small drafts, arrive in groups and sync nothing.  A batch of them shares
+ * one thread, as several would mostly wait for the lock of the folder.
  *
  * Failures: a lack of space or a disk error leaves the tables unchanged.
  */
@@ -27,8 +28,10 @@
 #include "runtime/report/log.h"
 
 #define THREADS 16 /* per directory; most of them wait for syncs */
-/* Closes per batch.  A further write to one of the logs waits for them all. */
-#define CLOSES_MAX 32
+/* Jobs per batch.  A further write to one of the logs waits for them all. */
+#define BATCH_JOBS 32
+/* Removing a larger log could delay the rest of a batch. */
+#define BATCH_LOG_BYTES (UINT64_C(1) << 20)
 
 /* A new draft shares the log of its base only if that log is at most twice as
  * large as the base, plus this many bytes. */
@@ -65,12 +68,12 @@ struct draft_job {
 	bool in_data_file, verified;
 };
 
-/* The closes in one folder that were started in one turn of the loop. */
-struct close_batch {
+/* The short jobs in one folder that were started in one turn of the loop. */
+struct job_batch {
 	struct task task;
 	struct draft_folder *folder;
 	unsigned n;
-	struct draft_job *jobs[CLOSES_MAX];
+	struct draft_job *jobs[BATCH_JOBS];
 };
 
 static void job_start(struct draft_job *job);
@@ -523,18 +526,18 @@ static struct workpool *pool_of(struct dir *d)
 	return d->drafting;
 }
 
-static ssize_t close_batch_work(struct task *t)
+static ssize_t job_batch_work(struct task *t)
 {
-	struct close_batch *b = container_of(t, struct close_batch, task);
+	struct job_batch *b = container_of(t, struct job_batch, task);
 
 	for (unsigned i = 0; i < b->n; i++)
 		b->jobs[i]->task.status = job_work(&b->jobs[i]->task);
 	return 0;
 }
 
-static void on_close_batch_done(struct task *t)
+static void on_job_batch_done(struct task *t)
 {
-	struct close_batch *b = container_of(t, struct close_batch, task);
+	struct job_batch *b = container_of(t, struct job_batch, task);
 
 	for (unsigned i = 0; i < b->n; i++) {
 		if (t->status) /* The pool has cancelled the batch. */
@@ -544,27 +547,34 @@ static void on_close_batch_done(struct task *t)
 	free(b);
 }
 
-static void on_close_batch_due(struct task *t)
+static void on_job_batch_due(struct task *t)
 {
-	struct close_batch *b = container_of(t, struct close_batch, task);
+	struct job_batch *b = container_of(t, struct job_batch, task);
 	struct dir *d = b->folder->dir;
 
-	if (b->folder->closes == b)
-		b->folder->closes = NULL;
-	workpool_submit(pool_of(d), d->store->loop, t, close_batch_work,
-			on_close_batch_done);
+	if (b->folder->batch == b)
+		b->folder->batch = NULL;
+	workpool_submit(pool_of(d), d->store->loop, t, job_batch_work,
+			on_job_batch_done);
 }
 
-static void close_batch_add(struct draft_folder *folder, struct draft_job *job)
+static void job_batch_add(struct draft_folder *folder, struct draft_job *job)
 {
-	struct close_batch *b = folder->closes;
+	struct job_batch *b = folder->batch;
 
-	if (!b || b->n == CLOSES_MAX) {
-		b = folder->closes = mem_alloc(sizeof(*b));
+	if (!b || b->n == BATCH_JOBS) {
+		b = folder->batch = mem_alloc(sizeof(*b));
 		b->folder = folder;
-		loop_post(job->store->loop, &b->task, on_close_batch_due);
+		loop_post(job->store->loop, &b->task, on_job_batch_due);
 	}
 	b->jobs[b->n++] = job;
+}
+
+static bool job_is_short(const struct draft_job *job)
+{
+	return job->kind == JOB_CLOSE ||
+	       (job->kind == JOB_DROP &&
+		job->branch->log->bytes <= BATCH_LOG_BYTES);
 }
 
 static void job_start(struct draft_job *job)
@@ -576,8 +586,8 @@ static void job_start(struct draft_job *job)
 	if (rv) {
 		job->task.status = rv;
 		loop_post(loop, &job->task, on_job_done);
-	} else if (job->kind == JOB_CLOSE) {
-		close_batch_add(folder, job);
+	} else if (job_is_short(job)) {
+		job_batch_add(folder, job);
 	} else {
 		workpool_submit(pool_of(folder->dir), loop, &job->task,
 				job_work, on_job_done);

@@ -178,7 +178,7 @@ static unsigned count_threads(void)
 	return n;
 }
 
-static void on_closed(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_ended(struct store_draft_req *req ATTR_UNUSED, int code)
 {
 	assert_int_equal(code, 0);
 	n_busy--;
@@ -197,7 +197,7 @@ static void many_closes_share_few_threads(void **state ATTR_UNUSED)
 	threads = count_threads();
 	for (n_busy = 0; n_busy < ARRAY_SIZE(closes); n_busy++) {
 		closes[n_busy].draft = n_busy + 1;
-		store_draft_close(f.store, &closes[n_busy], on_closed);
+		store_draft_close(f.store, &closes[n_busy], on_ended);
 	}
 	while (n_busy)
 		loop_uv_run_once(f.loop);
@@ -209,5 +209,34 @@ static void many_closes_share_few_threads(void **state ATTR_UNUSED)
 	end_with_threads();
 }
 
+static void many_small_drops_share_few_threads(void **state ATTR_UNUSED)
+{
+	static struct store_draft_req drops[70];
+	struct store_draft_state st;
+	unsigned i, threads;
+
+	begin_with_threads();
+	for (i = 1; i <= ARRAY_SIZE(drops); i++)
+		assert_int_equal(draft_put(i, 1, i, 0, 100, true), 0);
+	threads = count_threads();
+	for (n_busy = 0; n_busy < ARRAY_SIZE(drops); n_busy++) {
+		drops[n_busy] = (struct store_draft_req){ .draft = n_busy + 1,
+							  .edit_seq = 1,
+							  .file = n_busy + 1 };
+		store_draft_drop(f.store, &drops[n_busy], on_ended);
+	}
+	while (n_busy)
+		loop_uv_run_once(f.loop);
+	assert_in_range(count_threads(), 0, threads + 3);
+	store_stop();
+	store_start();
+	for (i = 1; i <= ARRAY_SIZE(drops); i++) {
+		assert_false(store_draft_state(f.store, i, &st));
+		assert_int_equal(read_all(i, 100), 100);
+	}
+	end_with_threads();
+}
+
 TEST_MAIN(TEST(drafts_that_share_a_log_do_not_interfere),
-	  TEST(many_closes_share_few_threads))
+	  TEST(many_closes_share_few_threads),
+	  TEST(many_small_drops_share_few_threads))
