@@ -56,6 +56,7 @@ struct s3 {
 	enum { S3_ETAGS_UNKNOWN, S3_ETAGS_MD5, S3_ETAGS_OPAQUE } etags;
 
 	bool safe_etags;       /* as the host or the dialect shows */
+	bool verifies_crc;     /* of a PUT, as the host shows (s3_crc.c) */
 	bool keeps_empty_dirs; /* as in struct ufs_write_ops */
 
 	/* s3_copy.c's */

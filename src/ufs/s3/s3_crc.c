@@ -1,8 +1,9 @@
 /*
- * Protects the parts of a multipart upload with CRC32C instead of MD5, which
- * would take most of the upload's CPU time.
+ * Protects uploads with CRC32C instead of MD5, which would take most of their
+ * CPU time.
  *
- * Many servers ignore that checksum, so a server has to show three things:
+ * Many servers ignore that checksum.  For a multipart upload, a server
+ * therefore has to show three things:
  *
  * - It names the algorithm when the upload begins.
  * - It rejects a one-byte part with a wrong CRC.  A mount sends this probe
@@ -10,8 +11,10 @@
  * - It repeats the CRC of each part, since the hosts behind one address may
  *   run different releases.
  *
- * Otherwise the mount uses MD5 from then on.  A single PUT always does, because
- * its object is visible before we see the response.
+ * Otherwise the mount uses MD5 from then on.
+ *
+ * The object of a single PUT is visible before we see the response.  So it has
+ * a CRC only on Amazon S3, which documents that it verifies one.
  */
 #include <endian.h>
 #include <openssl/evp.h>
@@ -40,6 +43,19 @@ void s3_crc_disable(struct s3 *s3)
 	s3->crc = S3_CRC_UNUSABLE;
 }
 
+static bool crc_is_usable(const struct s3 *s3)
+{
+	return !s3->plain && s3->crc != S3_CRC_UNUSABLE;
+}
+
+void s3_crc_choose_for_put(struct s3_step *put)
+{
+	const struct s3 *s3 = s3_write_of(put->http.write)->s3;
+
+	if (s3->verifies_crc && crc_is_usable(s3) && put->http.upload.len)
+		put->digests = S3_DIGEST_CRC;
+}
+
 static void crc_take_field(struct s3_call *call, const char *name,
 			   const char *value)
 {
@@ -59,8 +75,7 @@ bool s3_crc_offer(struct s3_step *begin)
 	const struct s3_write *x = s3_write_of(begin->http.write);
 
 	if (x->source.len || x->streams || x->rejected || x->http.w->repeated ||
-	    x->s3->plain || x->s3->crc == S3_CRC_UNUSABLE ||
-	    ufs_parts_count(&x->http.parts) == 1)
+	    !crc_is_usable(x->s3) || ufs_parts_count(&x->http.parts) == 1)
 		return false;
 	http_step_add(&begin->http, ALGORITHM_FIELD, "CRC32C");
 	/* Unlike a composite checksum, this lets readers verify the object. */

@@ -160,6 +160,8 @@ unsigned s3_copy_width(const struct s3_write *x);
 
 /* s3_crc.c, in the order of an upload */
 
+/* Sets the `digests` of a PUT that has a whole object. */
+void s3_crc_choose_for_put(struct s3_step *put);
 /* Asks for CRCs in a CreateMultipartUpload, or returns false. */
 bool s3_crc_offer(struct s3_step *begin);
 /* Allocates x->crcs if the server has agreed. */

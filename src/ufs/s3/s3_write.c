@@ -744,6 +744,7 @@ static void send_put(struct http_write *http)
 		http_step_for(http->publish.part, "PUT", x->target);
 
 	give_body(s);
+	s3_crc_choose_for_put(s3_step_of(s));
 	s3_add_metadata(x, s);
 	s3_step_publishes(s);
 	http_step_start(s, on_put);

@@ -134,6 +134,7 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	s3->packed = s3->config.dialect->decompresses || is_google(&s3->config);
 	s3->safe_etags = s3->config.dialect->safe_etags ||
 			 s3_config_is_amazon(&s3->config);
+	s3->verifies_crc = s3_config_is_amazon(&s3->config);
 	s3->plain = s3->config.dialect->no_checksum_mode;
 	list_init(&s3->idle_ops);
 	s3->ranges = (struct key_ranges){ .ufs = &s3->ufs,

@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "lib/http_fake.h"
 #include "runtime/loop/loop_uv.h"
+#include "ufs/s3/s3_call.h"
 #include "ufs/ufs_parts.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -230,6 +231,29 @@ static void a_put_has_a_checksum_and_its_options(void **state ATTR_UNUSED)
 			 "x-amz-content-sha256;"
 			 "x-amz-date;x-amz-request-payer;x-amz-server-side"));
 	assert_true(was_sent("\r\n\r\nxxxxx"));
+}
+
+/* As on Amazon S3.  A body that was damaged on its way is sent again. */
+static void a_put_has_a_crc_where_that_is_verified(void **state ATTR_UNUSED)
+{
+	struct s3 *s3;
+
+	open_s3(NULL, NULL);
+	s3 = container_of(f.ufs, struct s3, ufs);
+	assert_false(s3->verifies_crc);
+	s3->verifies_crc = true;
+	answer(400, "", ERROR("BadDigest"));
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->put), 0);
+	assert_version("e");
+	assert_true(was_sent("x-amz-checksum-crc32c: 97N5Rg==\r\n"));
+	assert_true(was_sent(";host;x-amz-checksum-crc32c;"));
+	assert_false(was_sent("Content-MD5"));
+
+	s3->crc = S3_CRC_UNUSABLE;
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->put), 0);
+	assert_true(was_sent("Content-MD5: +w4ix5rHVnnpiB5roYOzVA==\r\n"));
 }
 
 static void write_errors_keep_their_errno(void **state ATTR_UNUSED)
@@ -857,6 +881,7 @@ static void a_rename_that_returns_false_has_failed(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(parts_reach_the_longest_file),
 	  TEST_WITH(a_put_has_a_checksum_and_its_options),
+	  TEST_WITH(a_put_has_a_crc_where_that_is_verified),
 	  TEST_WITH(write_errors_keep_their_errno),
 	  TEST_WITH(the_last_bytes_wait_for_permission),
 	  TEST_WITH(a_lost_response_makes_the_result_unsure),
