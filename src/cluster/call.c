@@ -39,7 +39,7 @@
 #define RETRY_WORKER_MAX_MS \
 	200 /* maximum for a worker, which has substitutes */
 /* Shorter data is copied, even if it could be borrowed. */
-#define BORROW_BYTES (128u << 10)
+#define BORROW_BYTES (32u << 10)
 
 /* ---- the encoded request, kept for retries ---- */
 

@@ -62,22 +62,36 @@ def test_a_write_of_1_mib_is_one_fuse_request(two):
     assert two.count("upcalls_total") - before <= 32 + 12
 
 
+def shared_kib(two: Two) -> int:
+    """The memory in which the first mountpoint sends calls to its worker."""
+    with open("/proc/%d/smaps" % fuse_pid(two.nodes[0])) as f:
+        return sum(map(int, re.findall(
+            r"memfd:acached-calls.*?Rss: *(\d+)", f.read(), re.S)))
+
+
 def test_a_local_worker_gets_writes_through_shared_memory(two: Two) -> None:
-    node = two.nodes[0]
-
-    def shared_kib() -> int:
-        with open("/proc/%d/smaps" % fuse_pid(node)) as f:
-            return sum(map(int, re.findall(
-                r"memfd:acached-calls.*?Rss: *(\d+)", f.read(), re.S)))
-
     data, seen = os.urandom(MIB + 1), []
     with open(two.a("f"), "wb", buffering=0) as f:
         for _ in range(16):
             f.write(data)
-            seen.append(shared_kib())
+            seen.append(shared_kib(two))
     assert max(seen) >= 512
     assert get(two.b("f")) == data * 16
-    wait_for("idle slots are emptied", lambda: shared_kib() <= 128)
+    wait_for("idle slots are emptied", lambda: shared_kib(two) <= 128)
+
+
+def test_small_files_pass_through_shared_memory_too(two: Two) -> None:
+    written = []
+
+    def write_one() -> bool:
+        written.append(os.urandom(40000))
+        with open(two.a(str(len(written))), "wb") as f:
+            f.write(written[-1])
+        return shared_kib(two) >= 40
+
+    wait_for("a small file is in a slot", write_one)
+    for i, data in enumerate(written, 1):
+        assert get(two.b(str(i))) == data
 
 
 def test_many_open_files_take_little_memory(two, opened):
