@@ -27,7 +27,7 @@ struct worker_lineage {
 
 struct heartbeat_options {
 	const struct worker_lineage *lineage; /* may be NULL */
-	const struct open_mounts *mounts;
+	struct open_mounts *mounts;
 	const uint8_t *uuid; /* 16 bytes, the same at each start */
 	const char *host;
 	char *const *addresses; /* the advertised ones; NULL-terminated */
