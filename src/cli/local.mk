@@ -118,6 +118,7 @@ libcli_a_SOURCES += %D%/fs/load_options.c %D%/fs/load_options.h
 libcli_a_SOURCES += %D%/fs/load_list.c %D%/fs/load_list.h
 libcli_a_SOURCES += %D%/fs/manifest_file.c %D%/fs/manifest_file.h
 libcli_a_SOURCES += %D%/fs/mode_text.c %D%/fs/mode_text.h
+libcli_a_SOURCES += %D%/fs/hub_token.c %D%/fs/hub_token.h
 libcli_a_SOURCES += %D%/fs/mount_options.c %D%/fs/mount_options.h
 libcli_a_SOURCES += %D%/fs/policy_text.c %D%/fs/policy_text.h
 libcli_a_SOURCES += %D%/fs/snapshot_audience.c %D%/fs/snapshot_audience.h

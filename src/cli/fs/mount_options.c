@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <limits.h>
-#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -15,10 +14,11 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "cli/commands.h"
+#include "cli/fs/hub_token.h"
 #include "cli/text.h"
 #include "runtime/config/textfile.h"
 
-enum { MAX_OPTION_FILE = 1 << 20, MAX_TOKEN_FILE = 16 << 10 };
+enum { MAX_OPTION_FILE = 1 << 20 };
 
 static int encrypt_option(struct cli *cli, struct mount_option *o,
 			  const char *key, const char *value)
@@ -239,61 +239,6 @@ static char *variable_copy(const char *name)
 	return NULL;
 }
 
-/* Returns the file that `hf auth login` writes.  The caller frees the path. */
-static char *hub_token_path(void)
-{
-	static const char *const places[][2] = {
-		{ "XDG_CACHE_HOME", "/huggingface/token" },
-		{ "HF_HOME", "/token" },
-		{ "HF_TOKEN_PATH", "" },
-	};
-	const char *start = "~/.cache", *rest = places[0][1];
-	const char *home = getenv("HOME");
-	const struct passwd *user = home ? NULL : getpwuid(geteuid());
-
-	for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
-		const char *value = getenv(places[i][0]);
-
-		if (value && value[0]) {
-			start = value;
-			rest = places[i][1];
-		}
-	}
-	if (user)
-		home = user->pw_dir;
-	if (home && start[0] == '~' && (!start[1] || start[1] == '/'))
-		return mem_printf("%s%s%s", home, start + 1, rest);
-	return mem_printf("%s%s", start, rest);
-}
-
-/* Returns a copy of this user's token, or NULL. */
-static char *hub_token(struct cli *cli)
-{
-	const char *off = getenv("HF_HUB_DISABLE_IMPLICIT_TOKEN");
-	struct textfile f = { 0 };
-	char *token, *path;
-	struct err err;
-	int rv;
-
-	if (off &&
-	    fnmatch("@(1|on|yes|true)", off, FNM_EXTMATCH | FNM_CASEFOLD) == 0)
-		return NULL;
-	token = variable_copy("HF_TOKEN");
-	if (!token)
-		token = variable_copy("HUGGING_FACE_HUB_TOKEN");
-	if (token)
-		return token;
-	path = hub_token_path();
-	rv = textfile_open(&f, path, MAX_TOKEN_FILE, &err);
-	if (!rv)
-		token = textfile_trimmed(f.text);
-	else if (rv != -ENOENT && rv != -ENOTDIR)
-		cli_warn(cli, "mounting without a token: %s", err.msg);
-	textfile_close(&f);
-	free(path);
-	return token;
-}
-
 int mount_options_add_hub(struct cli *cli, struct mount_options *to,
 			  const char *path)
 {
@@ -302,7 +247,7 @@ int mount_options_add_hub(struct cli *cli, struct mount_options *to,
 	int rv = 0;
 
 	if (!mount_options_find(given, HUB_TOKEN_OPTION))
-		token = hub_token(cli);
+		token = hub_token_find(cli);
 	if (!mount_options_find(given, HUB_ENDPOINT_OPTION))
 		endpoint = variable_copy("HF_ENDPOINT");
 	if (!mount_options_find(given, HUB_BY_NAME_OPTION) &&

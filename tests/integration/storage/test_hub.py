@@ -160,6 +160,53 @@ def test_warm_run_follows_the_branch(cluster, hub):
             env=cluster.env(HF_TOKEN=TOKEN + name)).stdout == data.decode()
 
 
+def test_a_profile_selects_a_stored_token(cluster, hub, workdir):
+    cluster.start()
+    hub.push("models/o/n", FILES)
+    hub.private["models/o/n"] = TOKEN + "work"
+    top = pathlib.Path(workdir, "login")
+    top.mkdir()
+    (top / "active").write_text(TOKEN + "work")
+    (top / "stored_tokens").write_text(f"""
+[oauth-work-2]
+hf_token = {TOKEN}other
+[oauth-work]\r
+refresh_token = {TOKEN}refresh\r
+hf_token = {TOKEN}work\r
+expires_at = 4102444800\r
+[plain]
+hf_token = {TOKEN}work
+[oauth-empty]
+refresh_token = {TOKEN}work
+[oauth-twice]
+hf_token = {TOKEN}work
+hf_token = {TOKEN}work
+""")
+    paths = (f"/{i}" for i in range(100))
+
+    def mount(profile, *options, token="work", **more):
+        done = cluster.fs(
+            "mount", *options, next(paths), "hf://o/n", check=False,
+            env=cluster.env(**{
+                "HF_TOKEN_PATH": str(top / "active"), "HF_PROFILE": profile,
+                "HF_TOKEN": TOKEN + token, **more}))
+        assert TOKEN not in done.stdout + done.stderr
+        return done
+
+    assert not mount("work", token="other").returncode
+    assert not mount("").returncode
+    assert not mount("work-2", "--option", f"hf.token={TOKEN}work").returncode
+    assert mount("work-2").returncode
+    assert mount("work", HF_HUB_DISABLE_IMPLICIT_TOKEN="1").returncode
+    # Neither HF_TOKEN nor the token file stands in for a missing profile.
+    for profile in "plain", "oauth-work", "empty", "twice", TOKEN, "no file":
+        if profile == "no file":
+            (top / "stored_tokens").unlink()
+        done = mount(profile)
+        assert done.returncode
+        assert "without a token: HF_PROFILE" in done.stderr
+
+
 def test_token_of_the_user_who_mounts(cluster, hub, workdir):
     cluster.start()
     hub.push("models/o/n", FILES)

@@ -31,7 +31,7 @@
 #define ENDING_MS timeout_scaled(30000)
 #define CREDENTIALS                                                        \
 	"@(AWS_@(*KEY*|*TOKEN|PROFILE)|AZURE_*@(KEY|SECRET|TOKEN|STRING)|" \
-	"GOOGLE_APPLICATION_CREDENTIALS|HF_TOKEN)=*"
+	"GOOGLE_APPLICATION_CREDENTIALS|HF_@(TOKEN|PROFILE))=*"
 
 enum { NO_STATUS = -1, ENDING_STEP_US = 20000 };
 
