@@ -23,6 +23,7 @@ libbase_a_SOURCES += %D%/rate_limiter.c %D%/rate_limiter.h
 libbase_a_SOURCES += %D%/server_time.h
 libbase_a_SOURCES += %D%/size.c %D%/size.h
 libbase_a_SOURCES += %D%/snapshot_mount.h
+libbase_a_SOURCES += %D%/local_options.h
 libbase_a_SOURCES += %D%/too_new.h
 libbase_a_SOURCES += %D%/transition.h
 libbase_a_SOURCES += %D%/utf8.c %D%/utf8.h

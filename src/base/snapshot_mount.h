@@ -22,7 +22,9 @@
 /* Optional, in octal: the bits of the umask that apply only to the root. */
 #define SNAPSHOT_ROOT_UMASK "snapshot.root-umask"
 
-/* The manifest's path in the cluster, and the path of the mount that has it. */
+/* The manifest's path in the cluster, and the path of the mount that has it.
+ * For the --ufs of a job, they are the URIs of the manifest and its directory.
+ * That storage gets the snapshot's options if the data has the same driver. */
 #define SNAPSHOT_MANIFEST         "snapshot.manifest"
 #define SNAPSHOT_MANIFEST_MOUNT   "snapshot.manifest-mount"
 #define SNAPSHOT_MANIFEST_SIZE    "snapshot.manifest-size"

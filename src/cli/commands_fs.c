@@ -735,7 +735,8 @@ const struct cli_command cli_fs_commands[] = {
 	  "Unmount the snapshot before the mounts that hold its files and its "
 	  "manifest. Keep the manifest while it is mounted.\n"
 	  "If the original directory is private, so is PATH. The options uid, "
-	  "gid and umask override that.",
+	  "gid and umask override that. In a folder that has --scratch, the "
+	  "snapshot takes scratch files too.",
 	  NULL, snapshot_mount_flags, 2, 2, cmd_snapshot_mount },
 	{ "fs", "snapshot verify", "MANIFEST",
 	  "list the files of a snapshot that the storage has lost",

@@ -1,30 +1,21 @@
 /*
  * `fs snapshot mount` checks a manifest, finds its storage, and requests a
  * mount in the form of base/snapshot_mount.h.
- *
- * The manifest is untrusted.  Its URI selects a directory in a storage that an
- * administrator has named, and never a host.  Its modes decide who may read the
- * files, so it needs --digest if another user could have written it.
  */
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "base/option.h"
 #include "base/path.h"
 #include "base/snapshot_mount.h"
-#include "cli/fs/manifest_file.h"
 #include "cli/fs/mount_options.h"
 #include "cli/fs/snapshot_audience.h"
+#include "cli/fs/snapshot_check.h"
 #include "cli/fs/snapshot_source.h"
 #include "cli/text.h"
-
-/* Larger manifests take too long; their blocks are checked at first use. */
-enum { CHECKED_ENTRIES_MAX = 500000 };
 
 struct snapshot_mount {
 	struct cli *cli;
@@ -34,9 +25,7 @@ struct snapshot_mount {
 	struct mount_options options;
 	bool has_storage_options;
 
-	struct manifest_file manifest;
-	uint64_t trusted_id; /* its id if only we and root can write it, or 0 */
-	struct manifest_entry root; /* only its numbers are valid */
+	struct snapshot_check check;
 	char *live; /* the same directory in a live mount, or NULL */
 	struct audience audience;
 };
@@ -52,78 +41,28 @@ static void set_option(struct snapshot_mount *m, const char *key,
 
 /* ---- the manifest ---- */
 
-static int on_manifest_found(void *arg, const void *reply)
-{
-	const struct stat_reply *r = reply;
-	struct snapshot_mount *m = arg;
-	char size[24];
-
-	if (!S_ISDIR(r->attr.mode) && r->attr.persistence != PERSISTED)
-		return err_set(&m->cli->err, -EINPROGRESS,
-			       "%s is not in a storage yet: run `acached fs "
-			       "persist` on it",
-			       m->manifest_path);
-	if ((r->attr.uid == 0 || r->attr.uid == geteuid()) &&
-	    !(r->attr.mode & (S_IWGRP | S_IWOTH)))
-		m->trusted_id = r->attr.id;
-	snprintf(size, sizeof(size), "%" PRIu64, r->attr.length);
-	set_option(m, SNAPSHOT_MANIFEST, r->path.ptr, r->path.len);
-	set_option(m, SNAPSHOT_MANIFEST_MOUNT, r->mount_path.ptr,
-		   r->mount_path.len);
-	set_option(m, SNAPSHOT_MANIFEST_SIZE, size, strlen(size));
-	set_option(m, SNAPSHOT_MANIFEST_VERSION, r->attr.version.ptr,
-		   r->attr.version.len);
-	return 0;
-}
-
-static bool is_checked_whole(const struct manifest_info *info)
-{
-	return info->files + info->directories + info->links <=
-	       CHECKED_ENTRIES_MAX;
-}
-
 static int check_manifest(struct snapshot_mount *m)
 {
-	struct cli *cli = m->cli;
-	const char *digest = cli_flag_value(cli, 'd');
-	const struct manifest_info *info;
-	const struct manifest_entry *e;
-	int rv = cli_call(cli, client_stat(m->manifest_path, true),
-			  on_manifest_found, m);
+	const struct snapshot_check *c = &m->check;
+	const int rv =
+		snapshot_check_open(&m->check, m->cli, m->manifest_path,
+				    cli_flag_value(m->cli, 'd'), "--digest");
 
-	if (!rv)
-		rv = manifest_file_open(&m->manifest, cli, m->manifest_path);
 	if (rv)
 		return rv;
-	info = m->manifest.info;
-	if (!digest && m->manifest.content.id != m->trusted_id)
-		return err_set(&cli->err, -EPERM,
-			       "another user owns it or can write it, and its "
-			       "modes could expose private files: give "
-			       "--digest with the digest that `acached fs "
-			       "snapshot create` printed");
-	if (digest && strcasecmp(digest, info->digest) != 0)
-		return err_set(&cli->err, -EBADMSG,
-			       "its digest is %s, not %s: check that it is the "
-			       "right manifest",
-			       info->digest, digest);
-	if (option_uri_has_secret(info->uri, strlen(info->uri)))
-		return err_set(&cli->err, -EBADMSG,
-			       "its URI contains a password or token: create "
-			       "the snapshot again");
-	rv = manifest_file_next(&m->manifest, &e);
-	if (!rv && e)
-		m->root = *e;
-	while (!rv && e && is_checked_whole(info))
-		rv = manifest_file_next(&m->manifest, &e);
-	return rv;
+	set_option(m, SNAPSHOT_MANIFEST, c->path, strlen(c->path));
+	set_option(m, SNAPSHOT_MANIFEST_MOUNT, c->mount, strlen(c->mount));
+	set_option(m, SNAPSHOT_MANIFEST_SIZE, c->size, strlen(c->size));
+	set_option(m, SNAPSHOT_MANIFEST_VERSION, c->version,
+		   strlen(c->version));
+	return 0;
 }
 
 /* ---- the storage ---- */
 
 static int set_storage(struct snapshot_mount *m, schema_str storage)
 {
-	const char *uri = m->manifest.info->uri;
+	const char *uri = m->check.manifest.info->uri;
 	const char *prefix = path_inside(storage.ptr, storage.len, uri);
 
 	if (!prefix)
@@ -137,36 +76,40 @@ static int set_storage(struct snapshot_mount *m, schema_str storage)
 	return 0;
 }
 
-/* Returns "SCHEME://BUCKET" if the options alone decide the host of that URI.
- * Otherwise the result is empty. */
-static schema_str bucket_of(const char *uri)
+/* In the folder of a job's --scratch, a snapshot takes scratch files too. */
+static void inherit_scratch(struct snapshot_mount *m,
+			    const struct mounts_reply *r)
 {
-	static const char *const schemes[] = { "s3://", "s3a://", "gs://",
-					       "gcs://" };
+	const struct mount_info *around = NULL;
+	const struct mount_option *scratch;
 
-	for (size_t i = 0; i < ARRAY_SIZE(schemes); i++) {
-		size_t len = strlen(schemes[i]);
+	for (size_t i = 0; i < r->mounts.n; i++) {
+		const struct mount_info *at = &r->mounts.at[i];
+		const char *below =
+			path_inside(at->path.ptr, at->path.len, m->path);
 
-		if (strncmp(uri, schemes[i], len) != 0)
-			continue;
-		len += strspn(uri + len,
-			      "abcdefghijklmnopqrstuvwxyz0123456789.-_");
-		if (!uri[len] || uri[len] == '/')
-			return (schema_str){ uri, len };
+		if (below && *below &&
+		    (!around || at->path.len > around->path.len))
+			around = at;
 	}
-	return text_str("");
+	scratch = around ? mount_options_find(around->options, SCRATCH_OPTION)
+			 : NULL;
+	if (scratch)
+		set_option(m, SCRATCH_OPTION, scratch->value.ptr,
+			   scratch->value.len);
 }
 
 static int on_mounts(void *arg, const void *reply)
 {
 	struct snapshot_mount *m = arg;
-	const char *uri = m->manifest.info->uri;
+	const char *uri = m->check.manifest.info->uri;
 	const struct mount_info *source = NULL;
 	const int rv = snapshot_source_choose(reply, uri, m->from_mount,
 					      &source, &m->cli->err);
 
 	if (rv == -ENOTUNIQ || (rv && m->from_mount))
 		return rv;
+	inherit_scratch(m, reply);
 	if (source) {
 		m->audience = (struct audience){ source->uid, source->gid,
 						 source->umask };
@@ -183,8 +126,8 @@ static int on_mounts(void *arg, const void *reply)
 			   source->path.len);
 	if (source)
 		return set_storage(m, source->uri);
-	if (m->has_storage_options && bucket_of(uri).len)
-		return set_storage(m, bucket_of(uri));
+	if (m->has_storage_options && snapshot_bucket_of(uri).len)
+		return set_storage(m, snapshot_bucket_of(uri));
 	return err_set(&m->cli->err, rv,
 		       "the snapshot is of %s, which no mount contains: mount "
 		       "that storage first, or confirm its URI with --from and "
@@ -203,11 +146,11 @@ static int choose_audience(struct snapshot_mount *m)
 	if (o->given & CLIENT_UMASK) {
 		a->umask = o->umask;
 	} else {
-		if (m->root.uid != UINT32_MAX)
-			audience_narrow(a, m->root.mode, m->root.uid,
-					m->root.gid);
-		else if (m->root.mode & 0777)
-			audience_narrow(a, m->root.mode, a->uid, a->gid);
+		if (m->check.root.uid != UINT32_MAX)
+			audience_narrow(a, m->check.root.mode,
+					m->check.root.uid, m->check.root.gid);
+		else if (m->check.root.mode & 0777)
+			audience_narrow(a, m->check.root.mode, a->uid, a->gid);
 		if (m->live)
 			rv = audience_narrow_by_path(a, m->cli, m->live,
 						     m->path);
@@ -230,7 +173,7 @@ static int on_mounted(void *arg, const void *reply)
 {
 	const struct mount_reply *r = reply;
 	const struct snapshot_mount *m = arg;
-	const struct manifest_info *info = m->manifest.info;
+	const struct manifest_info *info = m->check.manifest.info;
 	const struct mount_option *source = mount_options_find(
 		(schema_mount_option_array){ m->options.at, m->options.n },
 		SNAPSHOT_SOURCE);
@@ -251,7 +194,7 @@ static int on_mounted(void *arg, const void *reply)
 					 : json_null(),
 				  "digest", info->digest, "id",
 				  (json_int_t)r->id, "updated", r->updated,
-				  "checked", is_checked_whole(info)));
+				  "checked", m->check.is_whole));
 	text_files(files, sizeof(files), info->files, info->bytes);
 	fprintf(out, "Mounted %s at %s: %s\nStorage: %s%s%s\nDigest: %s\n",
 		TEXT_PATH(m->manifest_path), TEXT_PATH(m->path), files,
@@ -261,7 +204,7 @@ static int on_mounted(void *arg, const void *reply)
 		fprintf(out,
 			"Access is limited by uid=%u, gid=%u and umask=%03o.\n",
 			a->uid, a->gid, a->umask);
-	if (!is_checked_whole(info))
+	if (!m->check.is_whole)
 		fputs("Each part of this large manifest is checked when it is "
 		      "first used.\n",
 		      out);
@@ -270,7 +213,8 @@ static int on_mounted(void *arg, const void *reply)
 
 static int request_mount(struct snapshot_mount *m)
 {
-	char *uri = mem_printf(SNAPSHOT_SCHEME "%s", m->manifest.info->digest);
+	char *uri = mem_printf(SNAPSHOT_SCHEME "%s",
+			       m->check.manifest.info->digest);
 	const struct client_mount what = {
 		.path = m->path,
 		.uri = uri,
@@ -329,7 +273,7 @@ int cmd_snapshot_mount(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 		rv = cli_failed_at(cli, m.manifest_path);
 	if (!rv)
 		rv = request_mount(&m);
-	manifest_file_close(&m.manifest);
+	snapshot_check_close(&m.check);
 	mount_options_free(&m.options);
 	free(m.live);
 	free(m.from_mount);

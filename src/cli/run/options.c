@@ -53,8 +53,8 @@ enum {
 
 static const struct cli_flag flags[] = {
 	{ OPT_UFS, "ufs", "URI",
-	  "the storage, such as s3://BUCKET/PREFIX, or a directory; "
-	  "repeat it for further storages" },
+	  "the storage, such as s3://BUCKET/PREFIX, a directory, or a "
+	  "snapshot's manifest; repeat it for further storages" },
 	{ OPT_OPTION, "option", "KEY=VALUE", "an option for the storage" },
 	{ OPT_OPTION_FILE, "option-file", "FILE",
 	  "read options for the storage from FILE, one per line" },

@@ -28,6 +28,7 @@ struct run_storage {
 	char *mount_options; /* each word has a comma on both sides */
 	/* With `scratch`, only the mountpoint is writable, not the storage. */
 	bool writable, scratch, has_refresh;
+	bool is_file; /* a local one, which can only be a manifest */
 	struct run_words ufs_options, option_files;
 };
 

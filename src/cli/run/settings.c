@@ -266,6 +266,18 @@ static void parsed_options_close(struct parsed_options *p)
 	free(p->at);
 }
 
+char *settings_option(const struct run_words *options, const char *key)
+{
+	struct parsed_options p = parsed_options_of(options);
+	char *value = NULL;
+
+	for (unsigned i = p.copies.n; !value && i-- > 0;)
+		if (strcmp(p.at[i].key, key) == 0)
+			value = mem_str(p.at[i].value);
+	parsed_options_close(&p);
+	return value;
+}
+
 char *settings_uri(const char *uri, const struct run_words *options)
 {
 	struct parsed_options p = parsed_options_of(options);

@@ -47,3 +47,5 @@ bool settings_share_server(const char *uri, const struct run_words *options,
 bool settings_names_server(const char *uri, const struct run_words *options);
 /* `key` may be a pattern. */
 bool settings_has_option(const struct run_words *options, const char *key);
+/* Returns a copy of the last value of `key`, or NULL. */
+char *settings_option(const struct run_words *options, const char *key);

@@ -155,6 +155,7 @@ static int storage_resolve_ufs(struct run_storage *s, struct err *err)
 {
 	const char *path = s->ufs;
 	char real[PATH_MAX];
+	struct stat st;
 
 	if (option_uri_has_secret(s->ufs, strlen(s->ufs)))
 		return err_set(err, -EINVAL, "--ufs " OPTION_URI_HAS_SECRET);
@@ -174,6 +175,7 @@ static int storage_resolve_ufs(struct run_storage *s, struct err *err)
 		return storage_check_hub_page(path, err) ? -EINVAL : err->code;
 	}
 	s->ufs = mem_printf(FILE_SCHEME "%s", real);
+	s->is_file = stat(real, &st) == 0 && S_ISREG(st.st_mode);
 	return 0;
 }
 
@@ -195,7 +197,8 @@ static int storage_check_mount_words(struct run_storage *s, struct err *err)
 	m.words = mem_str("");
 	if (s->scratch) /* No other write type makes sense. */
 		run_storage_add_words(s, "writable,write_type=must_cache");
-	else if (!is_read_only && !matches("@(http|hf:|webdav)*", s->ufs))
+	else if (!is_read_only && !s->is_file &&
+		 !matches("@(http|hf:|webdav)*", s->ufs))
 		run_storage_add_words(s, "writable");
 	rv = fuse_mount_options(&m, s->mount_options, err);
 	s->writable = !s->scratch && fuse_mount_is_writable(&m);
@@ -203,16 +206,41 @@ static int storage_check_mount_words(struct run_storage *s, struct err *err)
 	return rv;
 }
 
+static int storage_check_apart(const struct run_storage *s, const char *uri,
+			       struct err *err)
+{
+	if (matches(FILE_SCHEME "*", uri) &&
+	    overlaps(s->mountpoint, uri + strlen(FILE_SCHEME)))
+		return err_set(err, -EINVAL,
+			       "the mountpoint %s and the storage %s overlap; "
+			       "choose a mountpoint outside the storage",
+			       s->mountpoint, uri + strlen(FILE_SCHEME));
+	return 0;
+}
+
+int storages_check_apart(const struct run_options *o, const char *uri,
+			 struct err *err)
+{
+	char *real = matches(FILE_SCHEME "*", uri)
+			     ? resolve_missing(uri + strlen(FILE_SCHEME))
+			     : NULL;
+	char *resolved =
+		real ? mem_printf(FILE_SCHEME "%s", real) : mem_str(uri);
+	int rv = 0;
+
+	for (unsigned i = 0; !rv && i < o->n_storages; i++)
+		rv = storage_check_apart(&o->storages[i], resolved, err);
+	free(resolved);
+	free(real);
+	return rv;
+}
+
 static int storage_check_overlap(const struct run_storage *s,
 				 const struct run_storage *other,
 				 struct err *err)
 {
-	if (matches(FILE_SCHEME "*", other->ufs) &&
-	    overlaps(s->mountpoint, other->ufs + strlen(FILE_SCHEME)))
-		return err_set(err, -EINVAL,
-			       "the mountpoint %s and the storage %s overlap; "
-			       "choose a mountpoint outside the storage",
-			       s->mountpoint, other->ufs + strlen(FILE_SCHEME));
+	if (storage_check_apart(s, other->ufs, err))
+		return -EINVAL;
 	if (s != other && overlaps(s->mountpoint, other->mountpoint))
 		return err_set(err, -EINVAL,
 			       "the mountpoints %s and %s overlap; give each "

@@ -9,3 +9,6 @@ int storages_resolve(struct run_options *o, struct err *err) MUST_CHECK;
 
 /* Whether `path`, which need not exist, may be at or below a mountpoint. */
 bool storages_may_cover(const struct run_options *o, const char *path);
+/* Fails if `uri` is a local directory that overlaps with a mountpoint. */
+int storages_check_apart(const struct run_options *o, const char *uri,
+			 struct err *err) MUST_CHECK;

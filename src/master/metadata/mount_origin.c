@@ -88,6 +88,13 @@ bool mounts_origin(const struct namespace *ns, uint32_t id,
 	return true;
 }
 
+schema_str snapshot_manifest_uri(schema_mount_option_array options)
+{
+	const schema_str dir = given_value(options, SNAPSHOT_MANIFEST_MOUNT);
+
+	return dir.len && *dir.ptr != '/' ? dir : (schema_str){ "", 0 };
+}
+
 int snapshot_mounts_find(const struct namespace *ns,
 			 schema_mount_option_array options,
 			 struct snapshot_mounts *out, struct err *err)
@@ -96,6 +103,8 @@ int snapshot_mounts_find(const struct namespace *ns,
 	const schema_str storage = given_value(options, SNAPSHOT_STORAGE);
 
 	*out = (struct snapshot_mounts){ 0 };
+	if (snapshot_manifest_uri(options).len && !source.len)
+		return 0;
 	if (!mounts_find(ns, given_value(options, SNAPSHOT_MANIFEST_MOUNT),
 			 &out->manifest) ||
 	    is_snapshot(&out->manifest))

@@ -29,6 +29,9 @@ bool mounts_origin(const struct namespace *ns, uint32_t id,
 struct mount_view snapshot_source(const struct namespace *ns,
 				  const struct mount_view *v);
 
+/* The URI of the manifest's directory if no mount has it.  Otherwise empty. */
+schema_str snapshot_manifest_uri(schema_mount_option_array options);
+
 struct snapshot_mounts {
 	struct mount_view manifest, source; /* `source` may be all zeros. */
 };

@@ -8,6 +8,7 @@
 #include "base/snapshot_mount.h"
 #include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
+#include "ufs/driver.h"
 
 void mounts_init(struct mounts *m, const struct storage_env *env,
 		 const uint8_t *key)
@@ -122,6 +123,33 @@ static int clear_add(const struct mounts *m, struct clear_options *to,
 	return rv;
 }
 
+/* Adds the options for a manifest that no mount has. */
+static int clear_share(const struct mounts *m, schema_mount_option_array given,
+		       struct clear_options *to, struct err *err)
+{
+	const schema_str dir = snapshot_manifest_uri(given);
+	const schema_str key = { SNAPSHOT_STORAGE, strlen(SNAPSHOT_STORAGE) };
+	char *uri = mem_strn(dir.ptr, dir.len);
+	bool shares = false;
+	int rv = 0;
+
+	clear_append(to, mem_str(SNAPSHOT_MANIFEST_STORAGE), uri);
+	for (size_t i = 0; i < given.n; i++) {
+		const struct mount_option *o = &given.at[i];
+		char *data;
+
+		if (!schema_str_same(&o->key, &key))
+			continue;
+		data = mem_strn(o->value.ptr, o->value.len);
+		shares = ufs_driver_for(data) == ufs_driver_for(uri);
+		free(data);
+	}
+	for (size_t i = 0; shares && i < given.n && !rv; i++)
+		rv = clear_add(m, to, SNAPSHOT_MANIFEST_OPTIONS, &given.at[i],
+			       err);
+	return rv;
+}
+
 /* Adds the options of the mounts that a snapshot refers to. */
 static int clear_inherit(const struct mounts *m, const struct namespace *ns,
 			 schema_mount_option_array given,
@@ -133,6 +161,8 @@ static int clear_inherit(const struct mounts *m, const struct namespace *ns,
 
 	if (rv)
 		return rv;
+	if (!from.manifest.id)
+		return clear_share(m, given, to, err);
 	clear_append(to, mem_str(SNAPSHOT_MANIFEST_STORAGE),
 		     mem_strn(from.manifest.uri.ptr, from.manifest.uri.len));
 	for (uint32_t i = 0; i < from.manifest.n_options && !rv; i++) {

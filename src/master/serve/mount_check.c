@@ -6,6 +6,7 @@
 
 #include "base/option.h"
 #include "core/namespace/format.h"
+#include "master/metadata/mount_origin.h"
 #include "master/metadata/own_options.h"
 
 /* Only the end of a job removes scratch entries. */
@@ -49,6 +50,11 @@ int mount_check_options(const struct namespace *ns,
 				       "unencrypted",
 				       (int)o->key.len, o->key.ptr);
 	}
+	/* An older leader could not open it. */
+	if (!is_job && snapshot_manifest_uri(req->options).len)
+		return err_set(err, -EINVAL,
+			       "only the --ufs of a job takes the URI of a "
+			       "manifest: use `acached fs snapshot mount`");
 	rv = own_options_read(req->options.at, req->options.n, &own, err);
 	/* After a rollback, release 0.9.0 could not update the mount.  A job
 	 * sets its options anew in each run. */

@@ -486,7 +486,10 @@ static bool wants_writing(const struct mount_request *req)
 static void on_probed(struct storage_req *probe)
 {
 	struct mount_op *op = container_of(probe, struct mount_op, probe);
-	const bool empty = op->req->check && !op->update && !probe->page.n &&
+	/* A job must also learn that the URI has become a file. */
+	const bool is_new =
+		!op->update || mount_turn_starts_clean_run(op->term);
+	const bool empty = op->req->check && is_new && !probe->page.n &&
 			   !probe->more && !probe->skipped;
 
 	if (!probe->code && !probe->writes && wants_writing(op->req))

@@ -22,6 +22,7 @@ struct local {
 	_Atomic dev_t dev_without_posix_acls, dev_without_nfs4_acls;
 	char *root; /* without a trailing slash */
 	struct own_dirs *own;
+	char *only; /* LOCAL_ONLY_OPTION, or NULL */
 	struct local_root *guard;
 };
 

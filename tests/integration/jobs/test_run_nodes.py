@@ -41,7 +41,7 @@ class Task:
         self.dir.mkdir(exist_ok=True)
         self.log = self.dir / ("out%d" % rank)
         self.mark = "%s/%d/" % (site.dir, host)
-        argv = [site.program, "run", "--ufs", "s3://" + site.bucket.name,
+        argv = [site.program, "run", "--ufs", site.uri,
                 *acached.s3_options(site.proxy.endpoint), "--job=a job",
                 "--rank=%d" % rank, "--size=%d" % size,
                 "--cache-dir", site.cache(host),
@@ -91,6 +91,7 @@ class Site:
     def __init__(self, workdir, program, hosts, bucket):
         self.dir, self.program = Path(workdir), program
         self.hosts, self.bucket = hosts, bucket
+        self.uri = "s3://" + bucket.name
         self.proxy = S3Proxy(bucket.server.endpoint, host=hosts.gateway)
         self.s3 = bucket.server.client()
         self.tasks = []

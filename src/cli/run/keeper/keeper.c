@@ -163,6 +163,7 @@ static void keeper_leave(struct keeper *k, enum meeting_end end)
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
 	meeting_close(k->meeting, end);
 	memset(k->is_warm, 0, sizeof(k->is_warm));
+	memset(k->is_snapshot, 0, sizeof(k->is_snapshot));
 	k->has_lost_links = false;
 	run_words_close(&k->adopted);
 }
@@ -307,7 +308,7 @@ static bool keeper_start(struct keeper *k)
 				       &k->cli.err));
 	if (!keeper_barrier(k, meeting_sync_leftovers))
 		return false;
-	if (k->plan->is_master &&
+	if (k->plan->is_master && keeper_check(k, keeper_mount_snapshots(k)) &&
 	    (!k->o->s3 || keeper_check(k, run_s3_revalidate(k))))
 		keeper_check(k, keeper_warn_if_empty(k));
 	if (!keeper_barrier(k, meeting_sync_disks))
@@ -348,7 +349,7 @@ static void keeper_say_writable(struct keeper *k)
 	for (unsigned i = 0; i < k->o->n_storages; i++) {
 		const struct run_storage *s = &k->o->storages[i];
 
-		if (s->writable)
+		if (s->writable && !k->is_snapshot[i])
 			fprintf(k->cli.errors,
 				"acached: %s is writable at %s; --read-only "
 				"protects it\n",
@@ -513,15 +514,18 @@ static void keeper_summarize(struct keeper *k, uint64_t start_ms,
 {
 	const unsigned nodes = k->launcher->nodes;
 	char *text = summary_text(&k->summary, nodes, start_ms, end_ms);
+	struct run_options o = *k->o;
 	struct err err;
 
+	for (unsigned i = 0; i < o.n_storages; i++)
+		o.storages[i].writable &= !k->is_snapshot[i];
 	if (!k->o->quiet)
 		fputs(text, k->cli.errors);
 	free(text);
 	if (k->o->s3)
 		run_s3_summarize(k);
-	if (k->o->summary_file && summary_file_write(k->o, &k->summary, nodes,
-						     start_ms, end_ms, &err))
+	if (k->o->summary_file &&
+	    summary_file_write(&o, &k->summary, nodes, start_ms, end_ms, &err))
 		keeper_warn(k, TEXT_PATH(err.msg));
 }
 

@@ -56,7 +56,8 @@ struct keeper {
 	unsigned failed_for_others; /* with the journal on this node */
 
 	/* On the master's node, about the present cluster. */
-	bool is_warm[RUN_STORAGES_MAX]; /* An earlier run has mounted it. */
+	bool is_warm[RUN_STORAGES_MAX];     /* An earlier run has mounted it. */
+	bool is_snapshot[RUN_STORAGES_MAX]; /* Its URI names a manifest. */
 	bool has_lost_links;
 	char conflict[512]; /* the first conflict name of the job, or "" */
 	struct scratch_summary scratch;
@@ -127,8 +128,15 @@ int keeper_reset(struct keeper *k);
 /* Removes all scratch entries, and counts them unless `out` is NULL.  The end
  * of a job calls it too. */
 int keeper_drop_scratch(struct keeper *k, struct scratch_summary *out);
-/* Mounts the storages, or replaces the options of their mounts. */
+/* Mounts the storages, or replaces the options of their mounts.  Those that are
+ * files only get `is_snapshot`. */
 int keeper_mount(struct keeper *k);
+/* These two also work later.  `lines` are options for the driver of `data_uri`,
+ * and `flag` is one of `fs mount`, or NULL. */
+int keeper_mount_directory(struct keeper *k, unsigned storage);
+int keeper_mount_read_only(struct keeper *k, const char *uri,
+			   const char *data_uri, const char *path,
+			   const struct run_words *lines, const char *flag);
 /* Prepares those mounts of an interrupted run for persisting that this job
  * names as writable, and sets `adopted`.  Fails if writes might go to another
  * server than the one that they were meant for. */
@@ -156,6 +164,13 @@ bool keeper_is_hub(const struct keeper *k, unsigned storage);
 bool keeper_write_hub_options(struct keeper *k, unsigned storage, int fd);
 /* Moves the mounts of branches to their commits, and prints all commits. */
 int keeper_choose_commits(struct keeper *k);
+
+/* ---- keeper_snapshot.c, for the master's node ---- */
+
+/* Whether the command line alone shows that the storage is a manifest. */
+bool keeper_expects_manifest(const struct keeper *k, unsigned storage);
+/* Call it after the workers have started, and before the mountpoints do. */
+int keeper_mount_snapshots(struct keeper *k);
 
 /* ---- keeper_storage.c, for the master's node ---- */
 

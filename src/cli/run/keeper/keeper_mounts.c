@@ -4,6 +4,7 @@
  * persisted meanwhile.
  */
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -13,6 +14,7 @@
 #include "base/hub_options.h"
 #include "base/mem.h"
 #include "base/path.h"
+#include "base/snapshot_mount.h"
 #include "cli/run/keeper/keeper.h"
 #include "cli/run/run_s3.h"
 #include "cli/text.h"
@@ -35,10 +37,10 @@ static const struct {
 
 struct known_mount {
 	uint32_t id;
-	char *path, *uri;
+	char *path, *uri; /* A snapshot of --ufs has its manifest's URI. */
 	char commit[128]; /* of hf:// */
 	uint64_t identity;
-	bool writable, names_server;
+	bool writable, names_server, is_snapshot;
 };
 
 struct mount_table {
@@ -52,6 +54,7 @@ static void known_mount_init(struct known_mount *m,
 			     const struct mount_info *info)
 {
 	struct run_words lines = { 0 };
+	char *manifest;
 
 	*m = (struct known_mount){
 		.id = info->id,
@@ -67,6 +70,13 @@ static void known_mount_init(struct known_mount *m,
 			strcmp(lines.at[i], WRITABLE_OPTION "=true") == 0;
 		sscanf(lines.at[i], HUB_COMMIT_OPTION "=%127s", m->commit);
 	}
+	manifest = settings_option(&lines, SNAPSHOT_MANIFEST);
+	m->is_snapshot = manifest && *manifest != '/';
+	if (m->is_snapshot) {
+		free(m->uri);
+		m->uri = mem_str(manifest);
+	}
+	free(manifest);
 	m->identity = settings_identity(m->uri, &lines);
 	m->names_server = settings_names_server(m->uri, &lines);
 	run_words_close(&lines);
@@ -115,9 +125,9 @@ static uint64_t keeper_previous_identity(const struct keeper *k,
 /* ---- mounting ---- */
 
 /* Returns the storage's name of RETRY_OPTION, or NULL if it has none. */
-static const char *keeper_retry_option(const struct run_storage *s)
+static const char *keeper_retry_option(const char *uri)
 {
-	const struct ufs_ops *driver = ufs_driver_for(s->ufs);
+	const struct ufs_ops *driver = ufs_driver_for(uri);
 
 	for (size_t i = 0; driver && driver->options[i]; i++)
 		if (strstr(driver->options[i], RETRY_OPTION))
@@ -126,10 +136,10 @@ static const char *keeper_retry_option(const struct run_storage *s)
 }
 
 /* Returns a file with the options, so that no command line shows them. */
-static int keeper_write_options(struct keeper *k, unsigned storage)
+static int keeper_write_options(struct keeper *k, const char *uri,
+				const struct run_words *lines)
 {
-	const struct run_words *lines = &k->settings.ufs_options[storage];
-	const char *retry = keeper_retry_option(&k->o->storages[storage]);
+	const char *retry = keeper_retry_option(uri);
 	const int fd = memfd_create("options", MFD_CLOEXEC);
 	bool ok =
 		fd >= 0 && dprintf(fd, "uid=%u\ngid=%u\n", (unsigned)geteuid(),
@@ -143,8 +153,6 @@ static int keeper_write_options(struct keeper *k, unsigned storage)
 		ok = dprintf(fd, "%s=" RETRY_TIME "\n", retry) > 0;
 	for (unsigned i = 0; ok && i < lines->n; i++)
 		ok = dprintf(fd, "%s\n", lines->at[i]) > 0;
-	if (ok && keeper_is_hub(k, storage))
-		ok = keeper_write_hub_options(k, storage, fd);
 	return ok ? fd : err_set(&k->cli.err, -errno, "options of --ufs: %m");
 }
 
@@ -169,12 +177,19 @@ static int keeper_mount_at(struct keeper *k, unsigned storage, const char *path,
 			   enum mount_action action)
 {
 	const struct run_storage *s = &k->o->storages[storage];
-	const int fd = keeper_write_options(k, storage);
+	const int fd = keeper_write_options(k, s->ufs,
+					    &k->settings.ufs_options[storage]);
 	struct run_words argv = { 0 };
 	int rv;
 
 	if (fd < 0)
 		return fd;
+	if (keeper_is_hub(k, storage) &&
+	    !keeper_write_hub_options(k, storage, fd)) {
+		rv = err_set(&k->cli.err, -errno, "options of --ufs: %m");
+		close(fd);
+		return rv;
+	}
 	run_words_add(&argv, "acached");
 	run_words_add(&argv, "fs");
 	run_words_add(&argv, action == MOUNT_ADD ? "mount" : "updateMount");
@@ -205,6 +220,32 @@ static int keeper_mount_at(struct keeper *k, unsigned storage, const char *path,
 	return rv;
 }
 
+int keeper_mount_read_only(struct keeper *k, const char *uri,
+			   const char *data_uri, const char *path,
+			   const struct run_words *lines, const char *flag)
+{
+	const int fd = keeper_write_options(k, data_uri, lines);
+	struct run_words argv = { 0 };
+	int rv;
+
+	if (fd < 0)
+		return fd;
+	run_words_add(&argv, "acached");
+	run_words_add(&argv, "fs");
+	run_words_add(&argv, "mount");
+	run_words_add(&argv, "--readonly");
+	if (flag)
+		run_words_add(&argv, "%s", flag);
+	run_words_add(&argv, "--state=%s", k->plan->state_dir);
+	run_words_add(&argv, "--option-file=/proc/self/fd/3");
+	run_words_add(&argv, "acached:%s", path);
+	run_words_add(&argv, "%s", uri);
+	rv = keeper_run_command(k, &argv, fd);
+	run_words_close(&argv);
+	close(fd);
+	return rv;
+}
+
 static int keeper_on_root(void *mode, const void *reply)
 {
 	*(uint32_t *)mode = ((const struct set_attr_reply *)reply)->attr.mode;
@@ -220,7 +261,7 @@ static int keeper_inherit_group(struct keeper *k, const struct run_storage *s)
 	struct stat st;
 	int rv;
 
-	if (!s->writable || ufs_driver_for(s->ufs) != &ufs_local)
+	if (!s->writable || s->is_file || ufs_driver_for(s->ufs) != &ufs_local)
 		return 0;
 	if (stat(s->ufs + strlen("file://"), &st) < 0)
 		return err_set(&k->cli.err, -errno, "%s: %m", s->ufs);
@@ -234,13 +275,34 @@ static int keeper_inherit_group(struct keeper *k, const struct run_storage *s)
 	return rv ? rv : cli_call(&k->cli, client_set_attr(&set), NULL, NULL);
 }
 
+int keeper_mount_directory(struct keeper *k, unsigned storage)
+{
+	return keeper_mount_at(k, storage, k->o->storages[storage].path,
+			       MOUNT_ADD);
+}
+
+/* The check of a mount finds out that a remote storage is a file, so no
+ * directory costs a further request.  Only the command's message tells that. */
+static int keeper_mount_storage(struct keeper *k, unsigned storage)
+{
+	int rv;
+
+	k->is_snapshot[storage] |= keeper_expects_manifest(k, storage);
+	if (k->is_snapshot[storage])
+		return 0;
+	rv = keeper_mount_at(k, storage, k->o->storages[storage].path,
+			     k->is_warm[storage] ? MOUNT_UPDATE : MOUNT_ADD);
+	k->is_snapshot[storage] =
+		rv == -EIO && strstr(k->cli.err.msg, "not a directory");
+	return k->is_snapshot[storage] ? 0 : rv;
+}
+
 int keeper_mount(struct keeper *k)
 {
 	int rv = 0;
 
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++)
-		rv = keeper_mount_at(k, i, k->o->storages[i].path,
-				     k->is_warm[i] ? MOUNT_UPDATE : MOUNT_ADD);
+		rv = keeper_mount_storage(k, i);
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++)
 		rv = keeper_inherit_group(k, &k->o->storages[i]);
 	return rv ? rv : keeper_choose_commits(k);
@@ -284,6 +346,13 @@ int keeper_warn_if_empty(struct keeper *k)
 			cli_warn(&k->cli,
 				 "%s is empty, and this job can only read it; "
 				 "check the URI",
+				 TEXT_PATH(t.at[i].uri));
+		else if (t.at[i].writable &&
+			 fnmatch("*.manifest", t.at[i].uri, 0) == 0 &&
+			 keeper_is_empty(k, &t.at[i]))
+			cli_warn(&k->cli,
+				 "there is no manifest at %s, so this job gets "
+				 "an empty directory; check the URI",
 				 TEXT_PATH(t.at[i].uri));
 	mount_table_close(&t);
 	return rv;
@@ -346,6 +415,7 @@ static bool keeper_keep_mount(struct keeper *k, const struct known_mount *m)
 		if (k->settings.use.storages[i].identity == identity &&
 		    strcmp(k->o->storages[i].path, m->path) == 0) {
 			k->is_warm[i] = !ufs_local_may_be_image(m->uri);
+			k->is_snapshot[i] = k->is_warm[i] && m->is_snapshot;
 			return k->is_warm[i];
 		}
 	return run_s3_keeps_mount(k, m->path, m->uri) &&

@@ -14,8 +14,9 @@ static const struct cli_command mount_command = {
 	.summary = "mount and cache a storage until it is unmounted",
 	.details =
 		"Starts acached in the background, and returns when FOLDER "
-		"shows STORAGE, which is a URI such as s3://BUCKET/PREFIX, or "
-		"a directory. FOLDER is created if it is missing. The storage "
+		"shows STORAGE, which is a URI such as s3://BUCKET/PREFIX, "
+		"a directory, or a snapshot's manifest. "
+		"FOLDER is created if it is missing. The storage "
 		"is writable unless you give --read-only or --scratch.\n"
 		"This is `acached run` on one node and without a command. It "
 		"uses the same cache, and first persists the writes that a "
