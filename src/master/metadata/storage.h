@@ -60,8 +60,8 @@ bool storage_same_options(const struct storage *a, const struct storage *b);
 
 /* How a storage may be listed in bulk, by tree walks and ahead of programs. */
 struct storage_bulk {
-	unsigned limit;   /* on `running`, from the mount; 0: none */
-	unsigned running; /* listings of tree walks */
+	unsigned limit;       /* on `running`, from the mount; 0: none */
+	unsigned running;     /* listings of tree walks */
 	unsigned inventories; /* those of persist/tree_listing.c */
 	/* As struct ufs_ops says; false until the storage's first answer. */
 	bool distant, recursive;

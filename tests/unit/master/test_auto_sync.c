@@ -270,8 +270,8 @@ static void repeated_passes_reach_every_directory(void **state ATTR_UNUSED)
 			assert_in_range(run(pause_ms), 0, 40);
 			stale = 0;
 			for (int i = 0; i < DIRS; i++) {
-				snprintf(path, sizeof(path), "/data/c%03d/00000",
-					 i);
+				snprintf(path, sizeof(path),
+					 "/data/c%03d/00000", i);
 				stale += length_of(path) != length;
 			}
 			if (stale && pause_ms > MINUTE)
