@@ -27,4 +27,5 @@ libbase_a_SOURCES += %D%/local_options.h
 libbase_a_SOURCES += %D%/too_new.h
 libbase_a_SOURCES += %D%/transition.h
 libbase_a_SOURCES += %D%/utf8.c %D%/utf8.h
+libbase_a_SOURCES += %D%/wait_clock.h
 libbase_a_SOURCES += %D%/time_ns.h

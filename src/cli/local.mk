@@ -152,6 +152,7 @@ libcli_a_SOURCES += %D%/run/keeper/keeper_storage.c
 libcli_a_SOURCES += %D%/run/keeper/log_watch.c %D%/run/keeper/log_watch.h
 libcli_a_SOURCES += %D%/run/keeper/summary.c %D%/run/keeper/summary.h
 libcli_a_SOURCES += %D%/run/keeper/summary_file.c %D%/run/keeper/summary_file.h
+libcli_a_SOURCES += %D%/run/keeper/wait_cause.c %D%/run/keeper/wait_cause.h
 libcli_a_SOURCES += %D%/run/keeper/tasks.c %D%/run/keeper/tasks.h
 libcli_a_SOURCES += %D%/run/keeper/writers.c %D%/run/keeper/writers.h
 libcli_a_SOURCES += %D%/run/meeting/election.c %D%/run/meeting/election.h

@@ -12,6 +12,8 @@
 #include "fuse/view/moved_dirs.h"
 #include "fuse/view/moved_files.h"
 #include "fuse/view/name_cache.h"
+#include "runtime/report/metrics.h"
+#include "runtime/system/clock.h"
 
 enum {
 	STATFS_TTL_MS = 1000,
@@ -177,6 +179,17 @@ static void lookup_unchecked(struct request *r, bool is_expiry)
 	}
 }
 
+/* The kernel also looks up each name that a program is about to create. */
+static void lookup_count_missing(const struct request *r)
+{
+	if (written_dirs_get(&r->view->written, request_id(r)))
+		return;
+	metric_add(METRIC_missing_names, 1);
+	metric_add(METRIC_missing_us,
+		   wait_clock_note(&meta_of(r->req)->missing_names, r->began_us,
+				   clock_now_us()));
+}
+
 static void lookup_answer(struct request *r, const void *reply)
 {
 	const struct lookup_reply *p = reply;
@@ -201,6 +214,8 @@ static void lookup_answer(struct request *r, const void *reply)
 		lookup_moved(r, &p->attr);
 		return;
 	}
+	if (!p->attr.id)
+		lookup_count_missing(r);
 	k = name_cache_put_lookup(r->view, parent, r->text, p);
 	reply_lookup(r->req, r->node, r->text, &k,
 		     moved ? retry_intent(r->req, &p->attr) : intent);
@@ -227,6 +242,14 @@ static bool needs_target(fuse_req_t req, const struct known_name *k)
 				fuse_req_ctx(req)->pid);
 }
 
+static void lookup_start(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct request *r = request_new(req, &lookup_ops, parent, name);
+
+	r->began_us = clock_now_us();
+	request_start(r);
+}
+
 void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct known_name room;
@@ -244,7 +267,7 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		 !needs_stand_in(view_of(req), parent, name, &k->attr))
 		reply_lookup(req, parent, name, k, intent);
 	else
-		request_start(request_new(req, &lookup_ops, parent, name));
+		lookup_start(req, parent, name);
 }
 
 /* The kernel sends the same request for a stat of a directory as for a path

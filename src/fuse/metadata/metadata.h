@@ -6,6 +6,7 @@
 
 #include <sys/statvfs.h>
 
+#include "base/wait_clock.h"
 #include "fuse/coherence/coherence.h"
 #include "fuse/metadata/listing_attrs.h"
 #include "fuse/prefetch/control_file.h"
@@ -17,6 +18,7 @@ struct fs_metadata {
 	struct control *control;
 
 	struct listing_attrs listing_attrs;
+	struct wait_clock missing_names;
 
 	/* private to dir.c */
 	uint64_t last_handle;

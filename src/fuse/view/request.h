@@ -52,7 +52,7 @@ struct request {
 	const struct request_ops *next_ops;
 	char *text;
 	size_t size;
-	uint64_t offset;
+	uint64_t offset, began_us;
 	struct fuse_file_info fi;
 	bool plus;
 	unsigned kind, asked;

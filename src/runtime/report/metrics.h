@@ -205,6 +205,20 @@
 	M(COUNTER, fetched_bytes, "acached_fetched_bytes_total", "",           \
 	  "Bytes of files that this worker has fetched from storages of any "  \
 	  "kind.")                                                             \
+	M(COUNTER, refetched_space, "acached_refetched_bytes_total",           \
+	  "cause=\"space\"",                                                   \
+	  "Estimate of the bytes that this worker has fetched for reads a "    \
+	  "second time. space: a larger cache would have kept them.")          \
+	M(COUNTER, refetched_other, "acached_refetched_bytes_total",           \
+	  "cause=\"other\"", "")                                               \
+	M(MICROS, storage_wait_us, "acached_storage_wait_seconds_total", "",   \
+	  "Time in which at least one read of a program waited on this "       \
+	  "worker for a storage.")                                             \
+	M(MICROS, unforeseen_us, "acached_unforeseen_wait_seconds_total", "",  \
+	  "The same for reads that no read-ahead, preload or prefetch list "   \
+	  "had anticipated.")                                                  \
+	M(COUNTER, unforeseen_reads, "acached_unforeseen_reads_total", "",     \
+	  "The number of those reads.")                                        \
 	M(COUNTER, pool_read_bytes, "acached_pool_read_bytes_total", "",       \
 	  "Bytes that the worker of acached run has taken from the caches of " \
 	  "other jobs.")                                                       \
@@ -649,6 +663,11 @@
 	M(MICROS, fuse_lock_us, "acached_fuse_lock_seconds_total", "",         \
 	  "CPU time for which those threads exclude each other, estimated "    \
 	  "from samples.")                                                     \
+	M(COUNTER, missing_names, "acached_fuse_missing_names_total", "",      \
+	  "Lookups of missing names that had to ask a master, in directories " \
+	  "that the mountpoint has not written to.")                           \
+	M(MICROS, missing_us, "acached_fuse_missing_names_seconds_total", "",  \
+	  "Time in which at least one of those lookups was unanswered.")       \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
 	M(GAUGE, leader_waits, "acached_fuse_leader_waits", "",                \

@@ -68,6 +68,21 @@ void accounting_note_read(struct fetcher *fetcher, uint64_t file,
 		f->misses_due -= (int64_t)read->bytes;
 }
 
+void accounting_note_wait(struct fetcher *fetcher, uint64_t began_us,
+			  bool is_unforeseen)
+{
+	const uint64_t now_us = loop_clock_us(fetcher->loop);
+
+	metric_add(METRIC_storage_wait_us,
+		   wait_clock_note(&fetcher->storage_waits, began_us, now_us));
+	if (!is_unforeseen)
+		return;
+	metric_add(METRIC_unforeseen_reads, 1);
+	metric_add(
+		METRIC_unforeseen_us,
+		wait_clock_note(&fetcher->unforeseen_waits, began_us, now_us));
+}
+
 void accounting_note_arrival(const struct fetch *fetch)
 {
 	struct file *f = fetch->file;
@@ -137,24 +152,29 @@ void accounting_note_fill(const struct fetch *fetch)
 {
 	const struct file *f = fetch->file;
 	struct mount_counts *counts = &f->fetcher->env->mount_counts;
-	uint64_t refetched;
+	enum mount_counter cause = MOUNT_COUNTERS; /* none */
+	uint64_t refetched, overflow = fetch->len;
 
 	if (fetch->source != SOURCE_UFS || fetch->fill.spare_space_only ||
 	    fetch->fill.purpose != STORE_FOR_READ)
 		return;
 	refetched = accounting_refetched_bytes(fetch);
-	if (fetch->fill.refusal == STORE_REFUSED_PINS)
-		mount_counts_add(counts, f->mount, MOUNT_OVERFLOW_PINS,
-				 fetch->len);
-	else if (fetch->fill.refusal == STORE_REFUSED_QUOTA)
-		mount_counts_add(counts, f->mount, MOUNT_OVERFLOW_QUOTA,
-				 fetch->len);
-	else if (fetch->fill.refusal == STORE_REFUSED_UNPERSISTED)
-		mount_counts_add(counts, f->mount, MOUNT_OVERFLOW_UNPERSISTED,
-				 fetch->len);
-	else if (refetched &&
-		 !history_was_dropped(&f->fetcher->history, f->id) &&
-		 !accounting_has_idle_data(f))
-		mount_counts_add(counts, f->mount, accounting_refetch_cause(f),
-				 refetched);
+	if (fetch->fill.refusal == STORE_REFUSED_PINS) {
+		cause = MOUNT_OVERFLOW_PINS;
+	} else if (fetch->fill.refusal == STORE_REFUSED_QUOTA) {
+		cause = MOUNT_OVERFLOW_QUOTA;
+	} else if (fetch->fill.refusal == STORE_REFUSED_UNPERSISTED) {
+		cause = MOUNT_OVERFLOW_UNPERSISTED;
+	} else if (refetched &&
+		   !history_was_dropped(&f->fetcher->history, f->id) &&
+		   !accounting_has_idle_data(f)) {
+		cause = accounting_refetch_cause(f);
+		overflow = refetched;
+	}
+	if (cause != MOUNT_COUNTERS)
+		mount_counts_add(counts, f->mount, cause, overflow);
+	metric_add(cause == MOUNT_COUNTERS || cause == MOUNT_OVERFLOW_QUOTA
+			   ? METRIC_refetched_other
+			   : METRIC_refetched_space,
+		   refetched);
 }

@@ -32,6 +32,9 @@ void accounting_note_late_grant(struct fetcher *fetcher, uint64_t file);
 /* A client's `read` call has ended. */
 void accounting_note_read(struct fetcher *fetcher, uint64_t file,
 			  const struct accounted_read *read);
+/* A program's read has waited for the storage from `began_us` until now. */
+void accounting_note_wait(struct fetcher *fetcher, uint64_t began_us,
+			  bool is_unforeseen);
 void accounting_note_arrival(const struct fetch *fetch);
 /* The store has written or refused the range. */
 void accounting_note_fill(const struct fetch *fetch);

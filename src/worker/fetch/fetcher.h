@@ -27,6 +27,7 @@
  */
 #pragma once
 
+#include "base/wait_clock.h"
 #include "core/policy/refetches.h"
 #include "worker/common/budget.h"
 #include "worker/common/env.h"
@@ -81,6 +82,7 @@ struct fetcher {
 	struct in_use in_use;
 	struct history history;
 	struct refetches refetches;
+	struct wait_clock storage_waits, unforeseen_waits;
 
 	/* Only readahead/ follows this pointer, and sets `ahead`. */
 	struct readahead *readahead;

@@ -115,6 +115,7 @@ struct read_call {
 	struct accounted_read accounted;
 	struct fetch *awaited; /* NULL unless `fetched` is waiting */
 	uint64_t wait_began_us;
+	bool is_unforeseen; /* It has started a fetch, and continues no run. */
 
 	/* One for each thing that a reader waits for. */
 	struct list link; /* in reads.waiting */
@@ -144,6 +145,11 @@ static void reader_count_wait(struct read_call *r)
 		r->accounted.needed_storage = true;
 		r->accounted.wait_us +=
 			loop_clock_us(r->reads->loop) - r->wait_began_us;
+		if (r->caller_role != RPC_WORKER)
+			accounting_note_wait(r->reads->fetcher,
+					     r->wait_began_us,
+					     r->is_unforeseen);
+		r->is_unforeseen = false;
 	}
 	r->awaited = NULL;
 }
@@ -569,6 +575,8 @@ static bool reader_fetch(struct read_call *r)
 				      r->len, r->intent.speculative);
 	if (r->kind == READ_CHAIN && r->method != BY_REFETCH)
 		end = (at / FETCH_UNIT + 1) * FETCH_UNIT;
+	r->is_unforeseen = !r->fetched.unawaited &&
+			   !(is_advised && r->ahead.advice.continues);
 	if (is_advised)
 		readahead_fetch(r->file, &r->ahead, at, r->instead_of);
 	else

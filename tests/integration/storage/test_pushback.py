@@ -128,6 +128,7 @@ def test_the_summary_of_a_job_reports_throttling(cluster, s3):
                       "--", "cat", *(at + "/" + name for name in names))
     assert job.stdout == "".join(names)
     assert re.search(r"the storage throttled requests for [\d.]+ s", job.stderr)
+    assert "mostly for the storage, which was throttling" in job.stderr
 
 
 # ---- limits ----

@@ -19,6 +19,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/amount.h"
 #include "cli/run/keeper/summary_file.h"
 #include "cli/run/keeper/writers.h"
 #include "cli/run/meeting/meeting_room.h"
@@ -41,6 +42,8 @@
 
 enum {
 	SERVE_STEP_MS = 250,
+	/* A mount may be idle for days, so its waits are compared with this. */
+	MOUNT_BUSY_MS = 600000,
 	/* After so many failures, a run leaves leftovers alone. */
 	FAILED_PASSES_MAX = 3,
 };
@@ -563,6 +566,8 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 	if (started && k->o->s3 && run_s3_read_report(k))
 		keeper_warn(k, k->cli.err.msg);
 	k->summary.scratch = k->scratch;
+	k->summary.job_ms = MIN(excess(end_ms, begin_ms + start_ms),
+				k->o->is_mount ? MOUNT_BUSY_MS : UINT64_MAX);
 	k->summary.has_no_mountpoint = !k->o->n_storages;
 	disk_watch_conclude(&k->disk_watch, &k->summary);
 	keeper_gather_summaries(k);

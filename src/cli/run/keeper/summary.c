@@ -8,10 +8,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "base/size.h"
 #include "cli/cli.h"
-#include "codec/text.h"
+#include "cli/run/keeper/wait_cause.h"
 #include "launch/node.h"
 #include "runtime/loop/timeout.h"
 
@@ -21,6 +22,10 @@
 #define INCOMPLETE                                                           \
 	"acached: these figures are incomplete, because some processes did " \
 	"not report\n"
+
+#define MOSTLY    "the job waited mostly for "
+#define DESTROYED "acached_ufs_destroyed_objects_total"
+#define REFETCHED "acached_refetched_bytes_total"
 
 /* In a node's line, it precedes the `counts`. */
 #define COUNTS_MARK '\f'
@@ -38,11 +43,39 @@ static double summary_metric(const char *text, const char *name)
 	return sum;
 }
 
-/* Masters and workers both send requests, and so does the gateway. */
-static void summary_add_requests(struct summary *s, const char *text)
+/* Masters and workers both send requests, and so does the gateway.  So
+ * these metrics are summed over all roles. */
+static void summary_add_counts(struct summary *s, const char *text)
 {
+	static const struct {
+		const char *name;
+		double factor;
+	} metrics[SUMMARY_REQUESTS] = {
+		[SUMMARY_DELETED] = { DESTROYED "{by=\"delete\"}", 1 },
+		[SUMMARY_REPLACED] = { DESTROYED "{by=\"replace\"}", 1 },
+		[SUMMARY_STORAGE_MS] = { "acached_storage_wait_seconds_total",
+					 1000 },
+		[SUMMARY_UNFORESEEN_MS] = { "acached_unforeseen_wait_seconds_"
+					    "total",
+					    1000 },
+		[SUMMARY_UNFORESEEN_READS] = { "acached_unforeseen_reads_total",
+					       1 },
+		[SUMMARY_MISSING_MS] = { "acached_fuse_missing_names_seconds_"
+					 "total",
+					 1000 },
+		[SUMMARY_MISSING_NAMES] = { "acached_fuse_missing_names_total",
+					    1 },
+		[SUMMARY_REFETCHED_BYTES] = { REFETCHED, 1 },
+		[SUMMARY_OVERFLOW_BYTES] = { REFETCHED "{cause=\"space\"}", 1 },
+	};
 	char name[64];
 
+	for (size_t i = 0; i < ARRAY_SIZE(metrics); i++)
+		if (metrics[i].name)
+			s->counts[i] +=
+				(uint64_t)(metrics[i].factor *
+					   summary_metric(text,
+							  metrics[i].name));
 	for (int kind = 0; kind < BILLED_KINDS; kind++) {
 		snprintf(name, sizeof(name),
 			 "acached_ufs_calls_total{kind=\"%s\"}",
@@ -50,10 +83,6 @@ static void summary_add_requests(struct summary *s, const char *text)
 		s->counts[SUMMARY_REQUESTS + kind] +=
 			(uint64_t)summary_metric(text, name);
 	}
-	s->counts[SUMMARY_DELETED] += (uint64_t)summary_metric(
-		text, "acached_ufs_destroyed_objects_total{by=\"delete\"}");
-	s->counts[SUMMARY_REPLACED] += (uint64_t)summary_metric(
-		text, "acached_ufs_destroyed_objects_total{by=\"replace\"}");
 }
 
 static void summary_add(struct summary *s, const char *role, const char *text)
@@ -62,7 +91,7 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 		summary_metric(text, "acached_ufs_throttled_seconds_total");
 
 	s->throttled_ms = MAX(s->throttled_ms, (uint64_t)(1000 * throttled_s));
-	summary_add_requests(s, text);
+	summary_add_counts(s, text);
 	if (strcmp(role, "fuse") == 0) {
 		s->mountpoints++;
 		s->open_requests += (uint64_t)summary_metric(
@@ -303,21 +332,89 @@ static void summary_say_rest(struct text *t, const struct summary *s,
 			  s->scratch.files, plural(s->scratch.files), size);
 }
 
-static void summary_say_disk(struct text *t, const struct summary *s,
-			     unsigned nodes)
+/* Throttling after the command's end has delayed only the uploads.  Without all
+ * reports, the parts of the wait are not comparable. */
+static struct wait_facts summary_facts(const struct summary *s, unsigned nodes,
+				       uint64_t end_ms)
 {
-	if (!s->slow_disk.nodes)
-		return;
-	text_add(t, "acached: the job waited mostly for the cache disk");
-	if (nodes > 1)
-		text_addf(t, " on %u of %u nodes", s->slow_disk.nodes, nodes);
-	text_addf(t, ": %s\n", s->slow_disk.text);
+	const uint64_t *n = s->counts;
+
+	return (struct wait_facts){
+		.job_ms = s->job_ms,
+		.wait_ms = summary_is_complete(s, nodes)
+				   ? summary_wait_ms(s, nodes)
+				   : 0,
+		.disk_ms = s->slow_disk.wait_ms,
+		.throttled_ms = excess(s->throttled_ms, end_ms),
+		.storage_ms = n[SUMMARY_STORAGE_MS] / nodes,
+		.unforeseen_ms = n[SUMMARY_UNFORESEEN_MS] / nodes,
+		.unforeseen_reads = n[SUMMARY_UNFORESEEN_READS],
+		.missing_ms = n[SUMMARY_MISSING_MS] / nodes,
+		.missing_names = n[SUMMARY_MISSING_NAMES],
+		.fetched_bytes = s->fetched_bytes,
+		.refetched_bytes = n[SUMMARY_REFETCHED_BYTES],
+		.overflow_bytes = n[SUMMARY_OVERFLOW_BYTES],
+	};
+}
+
+const char *summary_explain(const struct summary *s, unsigned nodes,
+			    uint64_t end_ms, struct text *advice)
+{
+	const struct wait_facts f = summary_facts(s, nodes, end_ms);
+	char size[32];
+
+	switch (wait_cause_find(&f)) {
+	case WAIT_SLOW_DISK:
+		text_add(advice, MOSTLY "the cache disk");
+		if (nodes > 1)
+			text_addf(advice, " on %u of %u nodes",
+				  s->slow_disk.nodes, nodes);
+		text_addf(advice, ": %s", s->slow_disk.text);
+		return "slow_disk";
+	case WAIT_SMALL_CACHE:
+		text_size(size, sizeof(size),
+			  MIN(f.overflow_bytes, f.fetched_bytes));
+		text_addf(advice,
+			  MOSTLY
+			  "the storage, because the cache is too small: about "
+			  "%s had to be fetched again; raise --cache-size, or "
+			  "give a larger disk with --cache-dir",
+			  size);
+		return "small_cache";
+	case WAIT_THROTTLING:
+		text_add(advice,
+			 MOSTLY "the storage, which was throttling; ask its "
+				"provider for a higher request rate, or pack "
+				"small files into larger ones");
+		return "throttling";
+	case WAIT_MISSING_NAMES:
+		text_addf(advice,
+			  MOSTLY "%" PRIu64
+				 " lookups of missing names; if the data does "
+				 "not change, -o dataset answers them at once "
+				 "in each directory that the job has listed",
+			  f.missing_names);
+		return "missing_names";
+	case WAIT_UNFORESEEN_READS:
+		text_addf(
+			advice,
+			MOSTLY
+			"%" PRIu64
+			" reads that could not be foreseen; announce their "
+			"order with PrefetchSampler or `acached fs prefetch`, "
+			"run `acached fs load` first, or read in more threads",
+			f.unforeseen_reads);
+		return "unforeseen_reads";
+	case WAIT_UNKNOWN:
+		break;
+	}
+	return NULL;
 }
 
 char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 		   uint64_t end_ms)
 {
-	struct text t = { 0 };
+	struct text t = { 0 }, advice = { 0 };
 
 	summary_say_destroyed(&t, s);
 	summary_say_requests(&t, s);
@@ -330,6 +427,8 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 			  nodes > 1 ? " per node" : "");
 	text_addf(&t, "and %.1f s to finish\n", (double)end_ms / 1000);
 	summary_say_rest(&t, s, nodes);
-	summary_say_disk(&t, s, nodes);
+	if (summary_explain(s, nodes, end_ms, &advice))
+		text_addf(&t, "acached: %s\n", advice.at);
+	text_close(&advice);
 	return t.at;
 }

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "base/billing.h"
+#include "codec/text.h"
 #include "launch/job_s3.h"
 
 /* The nodes that have waited mostly for their cache disks (disk_watch.h). */
@@ -30,6 +31,14 @@ enum summary_count {
 	SUMMARY_NODES, /* that have sent these */
 	SUMMARY_DELETED,
 	SUMMARY_REPLACED,
+	/* These seven are for wait_cause.h. */
+	SUMMARY_STORAGE_MS,
+	SUMMARY_UNFORESEEN_MS,
+	SUMMARY_UNFORESEEN_READS,
+	SUMMARY_MISSING_MS,
+	SUMMARY_MISSING_NAMES,
+	SUMMARY_REFETCHED_BYTES,
+	SUMMARY_OVERFLOW_BYTES,
 	SUMMARY_REQUESTS, /* and the following, by enum billed_kind */
 	SUMMARY_COUNTS = SUMMARY_REQUESTS + BILLED_KINDS
 };
@@ -48,6 +57,7 @@ struct summary {
 	uint64_t open_requests; /* that its mountpoints have not answered */
 	struct slow_disk slow_disk;
 	struct scratch_summary scratch; /* Only the master's node has it. */
+	uint64_t job_ms; /* The same.  Waits are compared with it. */
 	bool has_no_mountpoint;
 };
 
@@ -69,6 +79,11 @@ void summary_merge(struct summary *s, const char *line);
 bool summary_is_complete(const struct summary *s, unsigned nodes);
 /* The wait for files of an average node. */
 uint64_t summary_wait_ms(const struct summary *s, unsigned nodes);
+
+/* Returns the JSON name of the main cause of a long wait, or NULL.  `advice`
+ * gets the sentence on it, without a newline.  `end_ms` is as below. */
+const char *summary_explain(const struct summary *s, unsigned nodes,
+			    uint64_t end_ms, struct text *advice);
 
 /* Returns the lines for standard error, which the caller frees.  `start_ms` is
  * the time before the command began, and `end_ms` the time since it ended. */

@@ -112,11 +112,19 @@ static json_t *summary_file_json(const struct run_options *o,
 		{ "scratch_files", s->scratch.files },
 		{ "scratch_bytes", s->scratch.bytes },
 	};
+	struct text advice = { 0 };
+	const char *cause = summary_explain(s, nodes, end_ms, &advice);
 	json_t *all = json_pack(
 		"{s:b, s:o, s:o}", "complete", summary_is_complete(s, nodes),
 		"storages", summary_file_storages(o), "requests",
 		billed_requests_json(s->counts + SUMMARY_REQUESTS));
 
+	json_object_set_new(all, "wait_cause",
+			    cause ? json_string(cause) : json_null());
+	json_object_set_new(all, "advice",
+			    cause ? text_json(advice.at, advice.len)
+				  : json_null());
+	text_close(&advice);
 	for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
 		json_object_set_new(all, numbers[i].name,
 				    text_json_number(numbers[i].value));
