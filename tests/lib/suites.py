@@ -46,6 +46,7 @@ BASIC_MODULES = (
 # modules, except for their failover tests, which cannot run side by side.
 CI_MODULES = (
     "alluxio/test_tour.py",
+    "bindings/test_default_python.py",
     "cache/test_loads_in_a_row.py",
     "cache/test_partial_pins.py",
     "commands/test_many_entries.py",

@@ -340,7 +340,7 @@ if __name__ == "__main__":
               for p in dataset.paths]
     some = [i for i, (data, _) in enumerate(wanted) if len(data) > 1][::-5]
     assert load(Subset(dataset, some)) == [wanted[i] for i in some]
-    for method, workers in (("fork", 2), ("spawn", 1)):
+    for method, workers in (("fork", 2), ("spawn", 1), ("forkserver", 1)):
         assert load(dataset, num_workers=workers,
                     multiprocessing_context=method) == wanted
     assert list(dataset) == wanted

@@ -26,7 +26,7 @@ class FileDataset(torch.utils.data.Dataset[Any]):
     A sample is the file's bytes, or the result of `transform` on them.  With
     `targets`, each item is a (sample, target) pair.
 
-    A DataLoader may fork or spawn its workers.  Spawning pickles `transform`.
+    A DataLoader may use any start method.  All but fork pickle `transform`.
     """
 
     def __init__(self, paths: Iterable[Path],

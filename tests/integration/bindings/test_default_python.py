@@ -1,0 +1,57 @@
+"""The Python package in the `python3` of PATH.  That is the users' Python, and
+may be much newer than Debian's, which runs the tests."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+import acached
+import library
+
+# From Python 3.14 on, forkserver is the default way to start workers.
+SCRIPT = """
+import multiprocessing, pathlib
+import acached
+
+def read(cluster, path):
+    with cluster.open(path) as file:
+        return cluster.read(path), file.read()
+
+if __name__ == "__main__":
+    stored = {"/" + file.name: file.read_bytes()
+              for file in pathlib.Path("storage").iterdir()}
+    with acached.Cluster() as cluster:
+        paths = ["/" + name for name in cluster.listdir("/")]
+        assert dict(zip(paths, cluster.read_many(paths))) == stored
+        with multiprocessing.get_context("forkserver").Pool(2) as pool:
+            got = pool.starmap(read, [(cluster, path) for path in paths], 1)
+            pool.close()
+            pool.join()
+    assert got == [(stored[path], stored[path]) for path in paths]
+"""
+
+
+def test_the_installed_package_works_in_forkserver_workers_without_warnings(
+        program, cluster, tmp_path):
+    def pip(python, *words):
+        subprocess.run([python, "-m", "pip", "--isolated", *words, "--no-index",
+                        "--no-cache-dir"], cwd=tmp_path, check=True,
+                       env=dict(os.environ, LIBACACHED=library.beside(program)))
+
+    # The wheel fits any Python, and only Debian's is sure to have setuptools.
+    shutil.copytree(acached.TOP + "/contrib/python", tmp_path / "source")
+    pip(sys.executable, "wheel", "--no-build-isolation", "./source")
+    pip("python3", "install", "--target", "site", *tmp_path.glob("*.whl"))
+
+    (tmp_path / "storage").mkdir()
+    for size in 0, 1, 5000, 3 << 20:
+        (tmp_path / "storage" / str(size)).write_bytes(os.urandom(size))
+    cluster.start("--ufs", "file://%s/storage" % tmp_path, mountpoint=False)
+    (tmp_path / "script.py").write_text(SCRIPT)
+    done = subprocess.run(
+        ["python3", "-Werror", "script.py"], cwd=tmp_path, text=True,
+        stderr=subprocess.PIPE, env=dict(
+            os.environ, PYTHONPATH="site",
+            ACACHED_MASTER="unix:%s/master/sock" % cluster.state))
+    assert done.returncode == 0 and not done.stderr, done.stderr
