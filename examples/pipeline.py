@@ -6,7 +6,6 @@ WebHDFS gateway of acached.  Spark's output goes to a second bucket.
 
 import argparse
 import os
-import shutil
 import subprocess
 import sys
 import time
@@ -18,6 +17,7 @@ sys.dont_write_bytecode = True
 
 import acached  # noqa: E402
 import mainjob  # noqa: E402
+import old_java  # noqa: E402
 import rgw  # noqa: E402
 from mainjob import Problem, say  # noqa: E402
 from process import die_with_parent  # noqa: E402
@@ -41,7 +41,7 @@ class Pipeline(mainjob.MainJob):
 
     def check(self) -> None:
         super().check()
-        if not shutil.which("java") or not all(
+        if not old_java.home() or not all(
                 os.path.exists("%s/%s/versions" % (PACKAGES, name))
                 for name in ("pyspark", "pyarrow")):
             raise Problem("Spark is not installed (run contrib/install-deps "
@@ -78,6 +78,7 @@ class Pipeline(mainjob.MainJob):
             [sys.executable, os.path.join(HERE, name), *argv],
             env={**os.environ, "HADOOP_USER_NAME": USER, "LC_ALL": "C.UTF-8",
                  "PYTHONPATH": "{0}/pyspark:{0}/pyarrow".format(PACKAGES),
+                 "JAVA_HOME": old_java.home(),
                  "SPARK_HOME": PACKAGES + "/pyspark/pyspark",
                  "PYSPARK_PYTHON": sys.executable,
                  "PYSPARK_SUBMIT_ARGS": SPARK_OPTIONS,

@@ -10,12 +10,12 @@ import glob
 import os
 import pathlib
 import select
-import shutil
 import signal
 import socket
 import subprocess
 
 import acached
+import old_java
 import rgw
 from process import die_with_parent
 from storages import SERVERS
@@ -78,7 +78,7 @@ def version():
 
 
 def missing():
-    if shutil.which("java") and version():
+    if old_java.home() and version():
         return None
     return "alluxio is not installed"
 
@@ -145,7 +145,7 @@ class Cluster:
 
     def java(self, *argv):
         conf = self.directory("conf")
-        return ["java", "-cp", "%s:%s/*" % (conf, JARS),
+        return [old_java.home() + "/bin/java", "-cp", "%s:%s/*" % (conf, JARS),
                 *("--add-opens=java.base/%s=ALL-UNNAMED" % p for p in OPENED),
                 "-Djava.net.preferIPv4Stack=true",
                 "-Dio.netty.tryReflectionSetAccessible=true",

@@ -1,11 +1,11 @@
 """Executes the commands of doc/guides/alluxio.md in order, as they stand."""
 
 import os
-import shutil
 
 import pytest
 
 import clients
+import old_java
 import runbooks
 from machines import Machine
 
@@ -21,8 +21,9 @@ done
 """ % clients.SERVERS
 SPARK_ENVIRONMENT = """
 export PYTHONPATH={0}:{1} SPARK_HOME={0}/pyspark PYSPARK_PYTHON=python3
+export JAVA_HOME={2}
 PATH=$PATH:$SPARK_HOME/bin
-""".format(clients.home("pyspark"), clients.home("pyarrow"))
+""".format(clients.home("pyspark"), clients.home("pyarrow"), old_java.home())
 
 
 class Site(runbooks.Site):
@@ -55,8 +56,8 @@ def test_the_commands_print_what_the_page_says(named_hosts, bucket, workdir,
 def test_pytorch_reads_the_output_of_spark(named_hosts, bucket, workdir,
                                            program):
     clients.skip_without("pyspark", "pyarrow")
-    if not shutil.which("java"):
-        pytest.skip("no java (contrib/install-deps --test)")
+    if not old_java.home():
+        pytest.skip(old_java.ABSENT)
     take_tour(Site(TOUR, named_hosts, bucket, workdir, program), TOUR)
     stored = {os.path.basename(o["Key"]) for o in bucket.s3.list_objects_v2(
         Bucket=bucket.name, Prefix="sizes/")["Contents"]}

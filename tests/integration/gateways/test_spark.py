@@ -5,12 +5,12 @@ import contextlib
 import glob
 import os
 import pathlib
-import shutil
 
 import pytest
 
 import clients
 import hadoop
+import old_java
 from locality import BLOCK, spread
 
 
@@ -47,14 +47,14 @@ def distcp(*words):
 @pytest.fixture(scope="module")
 def two(program):
     clients.skip_without("pyspark")
-    if not shutil.which("java"):
-        pytest.skip("no java (contrib/install-deps --test)")
+    if not old_java.home():
+        pytest.skip(old_java.ABSENT)
     with spread(program, 2, gateways=("webhdfs", "s3")) as s:
         yield s
 
 
 @contextlib.contextmanager
-def session(two, client, more_jars):
+def session(two, client, more_jars, **env):
     """Java resolves host names from a file, without DNS."""
     names = pathlib.Path(two.cluster.dir, "hosts")
     names.write_text("127.0.0.1 localhost\n" + "".join(
@@ -62,7 +62,7 @@ def session(two, client, more_jars):
     with clients.Client(client, host=two.hosts[0], env={
             "HADOOP_USER_NAME": "hdfs", "LC_ALL": "C.UTF-8",
             "PYSPARK_PYTHON": "/usr/bin/python3",
-            "SPARK_HOME": clients.home(client + "/pyspark")}) as c:
+            "SPARK_HOME": clients.home(client + "/pyspark"), **env}) as c:
         c.run(START, seconds=240, settings={
             "spark.ui.enabled": "false",
             # In local mode, Spark would wait for the other host forever.
@@ -84,7 +84,8 @@ def session(two, client, more_jars):
 
 @pytest.fixture(scope="module")
 def spark(two):
-    with session(two, "pyspark", clients.home("hadoop_tools/*")) as c:
+    with session(two, "pyspark", clients.home("hadoop_tools/*"),
+                 JAVA_HOME=old_java.home()) as c:
         yield c
 
 

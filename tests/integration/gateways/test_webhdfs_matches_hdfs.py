@@ -50,8 +50,11 @@ def plain(value):
         return sorted(x["name"] + "=" + x["value"] for x in value["XAttrs"])
     if "XAttrNames" in value:
         return sorted(json.loads(value["XAttrNames"]))
-    if "message" in value:  # A DataNode appends its stack trace.
-        return {**value, "message": value["message"].split("\n")[0]}
+    if "message" in value:
+        # A DataNode appends its stack trace.  For an invalid parameter, Hadoop
+        # 3.5 repeats the name of the exception.
+        return {**value, "message": value["message"].split("\n")[0].replace(
+            '": java.lang.IllegalArgumentException: ', '": ')}
     return {k: type(v) if k in OWN or k == "group" else plain(v)
             for k, v in value.items()}
 
@@ -108,7 +111,8 @@ def test_status_and_listings(same):
     same("GETFILESTATUS", "/f/below")
     same("GETLINKTARGET", "/f")
     for after in ("d", "dd", "sticky"):
-        same("LISTSTATUS_BATCH", startAfter=after)
+        # Hadoop 3.5.0 ignores the documented spelling, startAfter.
+        same("LISTSTATUS_BATCH", startafter=after)
     same.check()
 
 
