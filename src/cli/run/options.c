@@ -357,6 +357,14 @@ static int options_take_meeting(struct launcher_options *o, int letter,
 			"--launcher takes only auto, which finds the launcher");
 	if (letter == OPT_LAUNCHER)
 		o->is_auto = true;
+	else if (letter == OPT_RANK)
+		o->rank = value;
+	else if (letter == OPT_SIZE)
+		o->size = value;
+	else if (letter == OPT_JOB)
+		o->job = value;
+	else if (letter == OPT_MEETING_DIR)
+		o->meeting_dir = value;
 	else if (letter == OPT_MEET_SECRET_FILE)
 		o->secret_file = value;
 	else
@@ -419,17 +427,9 @@ static int options_take(struct run_options *o, int letter, char *value,
 		o->discarded = value;
 		break;
 	case OPT_RANK:
-		o->launcher.rank = value;
-		break;
 	case OPT_SIZE:
-		o->launcher.size = value;
-		break;
 	case OPT_JOB:
-		o->launcher.job = value;
-		break;
 	case OPT_MEETING_DIR:
-		o->launcher.meeting_dir = value;
-		break;
 	case OPT_MEET:
 	case OPT_MEET_SECRET_FILE:
 	case OPT_LAUNCHER:

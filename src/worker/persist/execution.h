@@ -103,6 +103,10 @@ void storage_call_query(struct storage_call *op,
 				   ufs_done_fn done),
 			storage_call_fn done);
 
+/* Makes the results of op->write those of the operation, and counts the object
+ * that it has replaced. */
+void storage_call_take_answer(struct storage_call *op);
+
 /* For the put of a storage_call.  It admits extra parts while the window for
  * uploads and the memory have room. */
 extern const struct ufs_part_gate execution_part_gate;

@@ -126,6 +126,28 @@ void storage_call_write(struct storage_call *op, ufs_write_fn fn,
 		fn(op->exec->ufs, &op->write, on_written);
 }
 
+/* The driver changes a lenient condition if it finds the target missing. */
+static bool op_has_replaced(const struct storage_call *op)
+{
+	const struct execution *exec = op->exec;
+
+	if (exec->req->kind == PERSIST_OP_ATTRS || S_ISDIR(exec->req->mode) ||
+	    exec->is_redundant)
+		return false;
+	return op->write.condition.kind == UFS_IF_VERSION ||
+	       (op->write.condition.kind == UFS_ALWAYS && exec->req->replaces);
+}
+
+void storage_call_take_answer(struct storage_call *op)
+{
+	metric_add(METRIC_objects_replaced, op_has_replaced(op));
+	op->exec->version = op->write.version;
+	op->exec->was = op->write.was;
+	op->exec->has_attrs = op->write.has_attrs;
+	if (op->exec->req->kind == PERSIST_OP_PUT)
+		op->exec->server_time = op->write.server_time;
+}
+
 static void on_queried(struct ufs_req *query, ssize_t result)
 {
 	if (query->buf && result >= 0 && (size_t)result != query->len)

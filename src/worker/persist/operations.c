@@ -28,7 +28,6 @@
 #include "base/mem.h"
 #include "base/transition.h"
 #include "core/namespace/persist/persist_ops.h"
-#include "runtime/report/metrics.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
@@ -191,26 +190,9 @@ static void operation_prepare(struct storage_call *op)
 	}
 }
 
-/* The driver changes a lenient condition if it finds the target missing. */
-static bool operation_has_replaced(const struct storage_call *op)
-{
-	const struct execution *exec = op->exec;
-
-	if (exec->req->kind == PERSIST_OP_ATTRS || S_ISDIR(exec->req->mode) ||
-	    exec->is_redundant)
-		return false;
-	return op->write.condition.kind == UFS_IF_VERSION ||
-	       (op->write.condition.kind == UFS_ALWAYS && exec->req->replaces);
-}
-
 static void take_answer(struct storage_call *op)
 {
-	metric_add(METRIC_objects_replaced, operation_has_replaced(op));
-	op->exec->version = op->write.version;
-	op->exec->was = op->write.was;
-	op->exec->has_attrs = op->write.has_attrs;
-	if (op->exec->req->kind == PERSIST_OP_PUT)
-		op->exec->server_time = op->write.server_time;
+	storage_call_take_answer(op);
 	if (ufs_version_equal(&op->write.was, &operation_of(op)->with_mode))
 		(void)own_copy_explains(op->exec, &op->write.was);
 }
