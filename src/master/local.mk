@@ -254,6 +254,7 @@ libmaster_a_SOURCES += %D%/serve/serve_meta.c
 libmaster_a_SOURCES += %D%/serve/mount_check.c %D%/serve/mount_check.h
 libmaster_a_SOURCES += %D%/serve/mount_pin.c %D%/serve/mount_pin.h
 libmaster_a_SOURCES += %D%/serve/serve_mount.c
+libmaster_a_SOURCES += %D%/serve/serve_probe.c
 libmaster_a_SOURCES += %D%/serve/serve_reset.c
 libmaster_a_SOURCES += %D%/serve/serve_persist.c
 libmaster_a_SOURCES += %D%/serve/serve_policy.c
