@@ -21,6 +21,7 @@
 #include "base/path.h"
 #include "cli/copy/side.h"
 #include "cli/persist_wait.h"
+#include "cli/request_limits.h"
 #include "core/temp_name.h"
 #include "runtime/loop/loop_uv.h"
 #include "runtime/system/rlimits.h"
@@ -342,28 +343,18 @@ static int on_workers(void *arg, const void *reply)
 }
 
 /* Reading many files at once must not exceed a source's limit on requests. */
-static int on_mounts(void *arg, const void *reply)
+static void limit_parallel(struct copy *c)
 {
-	const schema_mount_info_array *all =
-		&((const struct mounts_reply *)reply)->mounts;
-	struct copy *c = arg;
+	struct request_limits limits = { 0 };
 
-	for (const struct mount_info *m = all->at; m < all->at + all->n; m++) {
-		char *path = mem_strn(m->path.ptr, m->path.len);
+	for (size_t i = 0; i < c->n_roots; i++) {
+		const struct copy_place *from = &c->roots[i]->from;
 
-		for (size_t i = 0; m->background_requests && i < c->n_roots;
-		     i++) {
-			const struct copy_place *from = &c->roots[i]->from;
-
-			if (from->side == &copy_cluster &&
-			    (is_within(from->path, path) ||
-			     is_within(path, from->path)))
-				c->parallel = (unsigned)least(
-					c->parallel, m->background_requests);
-		}
-		free(path);
+		if (from->side == &copy_cluster)
+			c->parallel = (unsigned)request_limits_at(
+				&limits, c->cli, from->path, c->parallel);
 	}
-	return 0;
+	request_limits_close(&limits);
 }
 
 /* A small file mostly waits for round trips, so many are copied at once. */
@@ -378,7 +369,7 @@ static void choose_parallel(struct copy *c)
 			      : LARGE_FILES;
 	c->max_buffered = LARGE_FILES * FILE_BUFFERS;
 	if (c->count.files > 1)
-		cli_call(c->cli, client_mounts(), on_mounts, c);
+		limit_parallel(c);
 }
 
 static bool has_room_for(const struct copy *c, const struct copy_item *item)
