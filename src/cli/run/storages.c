@@ -134,7 +134,7 @@ static char *storage_single_slashes(const char *uri)
 
 /* Secrets that can be recognized are refused.  But a token may also stand in
  * place of a user's name, or in a query.  Azure has the container before @. */
-static char *storage_shown_uri(const char *uri)
+char *storage_shown_uri(const char *uri)
 {
 	const char *root = strstr(uri, "://"), *at;
 	size_t len;

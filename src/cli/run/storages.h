@@ -12,3 +12,5 @@ bool storages_may_cover(const struct run_options *o, const char *path);
 /* Fails if `uri` is a local directory that overlaps with a mountpoint. */
 int storages_check_apart(const struct run_options *o, const char *uri,
 			 struct err *err) MUST_CHECK;
+/* Returns a copy of `uri` without what may be a credential. */
+char *storage_shown_uri(const char *uri);

@@ -1,5 +1,6 @@
 """--ufs with a snapshot's manifest, and --scratch in snapshots."""
 
+import json
 import os
 import re
 import sys
@@ -175,6 +176,28 @@ def test_a_mount(desk):
     assert sorted(os.listdir(desk.data)) == ["in", "own"]
     assert "discarded 1 scratch file (3B)" in desk.unmount()
     assert sorted(os.listdir(desk.source)) == ["in", "v1"]
+
+
+def test_a_mount_of_a_remote_manifest_is_read_only(desk, bucket):
+    """Its messages also omit a query, which may be a credential."""
+    prefix = "/p?X-Amz-Signature=hidden"
+    desk.use(bucket)
+    desk.storage[0] += prefix
+    bucket.put(prefix[1:] + "/in", b"input")
+    assert "which is writable" in desk.mount()
+    test_run_mount.finish(desk.start(
+        "acached", "fs", "snapshot", "create", "data", "data/v1"))
+    desk.unmount()
+    desk.storage[0] += "/v1"
+    said = desk.mount()
+    assert "read-only snapshot" in said
+    said += desk.mount() + desk.mount("--scratch", status=125)
+    assert "writable" not in said and "hidden" not in said, said
+    mounts = json.loads(test_run_mount.finish(desk.start(
+        "acached", "cache", "--json", "--cache-dir=cache")))["mounts"]
+    assert [m["writable"] for m in mounts
+            if m["folder"] == str(desk.data)] == [False]
+    desk.unmount()
 
 
 @full

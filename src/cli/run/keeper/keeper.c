@@ -347,12 +347,33 @@ static void keeper_say_cluster(struct keeper *k)
 	fputc('\n', out);
 }
 
+/* Only the start shows that a remote URI is a manifest, and so read-only.  The
+ * copy shares its strings with k->o, and differs only in `storages`. */
+static struct run_options keeper_actual_options(const struct keeper *k)
+{
+	struct run_options o = *k->o;
+
+	for (unsigned i = 0; i < o.n_storages; i++)
+		o.storages[i].writable &= !k->is_snapshot[i];
+	return o;
+}
+
+static void keeper_correct_description(const struct keeper *k)
+{
+	const struct run_options o = keeper_actual_options(k);
+
+	if (memchr(k->is_snapshot, true, sizeof(k->is_snapshot)))
+		cache_describe_job(k->plan->state_dir, &o);
+}
+
 static void keeper_say_writable(struct keeper *k)
 {
-	for (unsigned i = 0; i < k->o->n_storages; i++) {
-		const struct run_storage *s = &k->o->storages[i];
+	const struct run_options o = keeper_actual_options(k);
 
-		if (s->writable && !k->is_snapshot[i])
+	for (unsigned i = 0; i < o.n_storages; i++) {
+		const struct run_storage *s = &o.storages[i];
+
+		if (s->writable)
 			fprintf(k->cli.errors,
 				"acached: %s is writable at %s; --read-only "
 				"protects it\n",
@@ -517,11 +538,9 @@ static void keeper_summarize(struct keeper *k, uint64_t start_ms,
 {
 	const unsigned nodes = k->launcher->nodes;
 	char *text = summary_text(&k->summary, nodes, start_ms, end_ms);
-	struct run_options o = *k->o;
+	const struct run_options o = keeper_actual_options(k);
 	struct err err;
 
-	for (unsigned i = 0; i < o.n_storages; i++)
-		o.storages[i].writable &= !k->is_snapshot[i];
 	if (!k->o->quiet)
 		fputs(text, k->cli.errors);
 	free(text);
@@ -542,6 +561,7 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 	uint64_t end_ms = 0;
 
 	if (started) {
+		keeper_correct_description(k);
 		keeper_name_mounts(k, collector);
 		keeper_serve(k, begin_ms);
 		end_ms = clock_now_ms();

@@ -203,8 +203,8 @@ static int job_snapshot_mount(struct job_snapshot *s)
 	if (settings_has_option(&lines, SNAPSHOT_OPTIONS "*")) {
 		run_words_close(&lines);
 		return err_set(&s->k->cli.err, -EINVAL,
-			       "of the options for snapshots, give only "
-			       "" DIGEST_OPTION " and " SNAPSHOT_STORAGE);
+			       "of the options for snapshots, give "
+			       "only " DIGEST_OPTION " and " SNAPSHOT_STORAGE);
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
 		run_words_add(&lines, "%s=\"%s\"", own[i][0], own[i][1]);
@@ -214,13 +214,19 @@ static int job_snapshot_mount(struct job_snapshot *s)
 	rv = keeper_mount_read_only(s->k, s->uri, s->data_uri, s->storage->path,
 				    &lines, NULL);
 	run_words_close(&lines);
-	if (!rv && !s->k->o->quiet)
-		fprintf(s->k->cli.errors,
-			"acached: %s is a read-only snapshot of %s, with the "
-			"digest %s\n",
-			TEXT_PATH(s->storage->ufs), TEXT_PATH(s->data_uri),
-			s->check.manifest.info->digest);
 	return rv;
+}
+
+static void job_snapshot_say(const struct job_snapshot *s)
+{
+	char *data = storage_shown_uri(s->data_uri);
+
+	fprintf(s->k->cli.errors,
+		"acached: %s is a read-only snapshot of %s, with the digest "
+		"%s\n",
+		TEXT_PATH(s->storage->shown_ufs), TEXT_PATH(data),
+		s->check.manifest.info->digest);
+	free(data);
 }
 
 static void job_snapshot_init(struct job_snapshot *s, struct keeper *k,
@@ -267,7 +273,7 @@ static int keeper_mount_snapshot(struct keeper *k, unsigned storage)
 
 	job_snapshot_init(&s, k, storage);
 	rv = job_snapshot_check(&s);
-	/* Only for an earlier run was it a file. */
+	/* The URI named a manifest in an earlier run, but no longer does. */
 	if ((rv == -ENOENT || rv == -EISDIR) &&
 	    !keeper_expects_manifest(k, storage)) {
 		k->is_snapshot[storage] = false;
@@ -286,7 +292,9 @@ static int keeper_mount_snapshot(struct keeper *k, unsigned storage)
 	if (!rv)
 		rv = job_snapshot_mount(&s);
 	if (rv)
-		err_wrap(&k->cli.err, rv, "%s", s.storage->ufs);
+		err_wrap(&k->cli.err, rv, "%s", s.storage->shown_ufs);
+	else if (!k->o->quiet)
+		job_snapshot_say(&s);
 	job_snapshot_close(&s);
 	return rv;
 }

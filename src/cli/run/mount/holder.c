@@ -212,7 +212,7 @@ static void holder_serve_mount(struct holder *h, struct caller *c)
 				    "unmount` on it first, or choose another "
 				    "folder\n",
 			     TEXT_PATH(h->folder.path),
-			     TEXT_PATH(h->o->storages->ufs),
+			     TEXT_PATH(h->o->storages->shown_ufs),
 			     c->request.storage == h->mounted.storage
 				     ? "but with other options"
 				     : "which is another storage or server");

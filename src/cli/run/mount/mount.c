@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/own_slots.h"
 #include "cli/run/keeper/summary_file.h"
 #include "cli/run/mount/folder.h"
 #include "cli/run/mount/holder.h"
@@ -242,6 +243,20 @@ static int mount_prepare(struct cli *cli, const struct run_options *o)
 	return 0;
 }
 
+/* The options do not tell whether a remote URI is a snapshot's manifest. */
+static bool mount_is_writable(const struct run_options *o)
+{
+	char *dir = folder_state_dir(o->storages->mountpoint);
+	json_t *job = dir ? own_slot_describe(dir) : NULL;
+	const bool is_writable =
+		job ? json_array_size(json_object_get(job, "writable")) > 0
+		    : o->writable;
+
+	json_decref(job);
+	free(dir);
+	return is_writable;
+}
+
 static void mount_say_ready(const struct cli *cli, const struct run_options *o,
 			    bool is_new)
 {
@@ -250,7 +265,7 @@ static void mount_say_ready(const struct cli *cli, const struct run_options *o,
 			TEXT_PATH(o->storages->mountpoint),
 			is_new ? "" : "already ",
 			TEXT_PATH(o->storages->shown_ufs),
-			!o->writable    ? ""
+			!mount_is_writable(o) ? ""
 			: o->foreground ? ", which is writable; only `acached "
 					  "unmount`, SIGINT and "
 					  "SIGTERM wait for uploads"
