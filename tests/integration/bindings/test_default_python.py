@@ -31,6 +31,32 @@ if __name__ == "__main__":
     assert got == [(stored[path], stored[path]) for path in paths]
 """
 
+# The sampler looks into running generators, which differ between Pythons.  This
+# Python may have no PyTorch, and these samplers need none of it.
+SAMPLER = """
+import sys, types
+
+torch = sys.modules["torch"] = types.ModuleType("torch")
+data = sys.modules["torch.utils.data"] = types.ModuleType("data")
+for name in ("BatchSampler", "Dataset", "RandomSampler", "Sampler", "Subset",
+             "SubsetRandomSampler"):
+    setattr(data, name, type(name, (list,), {}))
+from acached.sampler import _rest_of_list
+
+def indices(sequence):
+    yield from sequence
+
+for kind in list, tuple, lambda same: same:
+    for source in indices(kind(range(4))), indices(indices(kind(range(4)))):
+        assert next(source) == 0
+        assert list(_rest_of_list(source)) == list(source) == [1, 2, 3]
+"""
+
+
+def test_the_sampler_sees_what_a_generator_will_yield():
+    subprocess.run(["python3", "-BWerror", "-c", SAMPLER], check=True, env=dict(
+        os.environ, PYTHONPATH=acached.TOP + "/contrib/python/src"))
+
 
 def test_the_installed_package_works_in_forkserver_workers_without_warnings(
         program, cluster, tmp_path):

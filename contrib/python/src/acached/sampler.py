@@ -195,9 +195,12 @@ def _replay(sampler: Any, source: Any) -> Any:
 
 def _rest_of_list(source: Any) -> Any:
     """If `source` is going through a list, range or array, possibly with `yield
-    from`, returns an independent iterator over the rest of that."""
+    from`, returns an independent iterator over the rest of that.  It has just
+    yielded the first item."""
     while isinstance(source, types.GeneratorType):
         source = source.gi_yieldfrom
+    if isinstance(source, (list, tuple)):  # Python 3.15 makes no iterator.
+        return itertools.islice(source, 1, None)
     kind = type(source).__name__
     if kind in ("list_iterator", "tuple_iterator", "range_iterator") or (
             kind == "iterator" and
