@@ -3,7 +3,6 @@
  * to each URL.  Error messages never quote a line, because its URL may be
  * signed.
  */
-#include <ctype.h>
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
@@ -19,8 +18,6 @@
 #include "runtime/report/log_job.h"
 
 #define BLANKS " \t"
-
-enum { EXTENSION_MAX = 12 };
 
 struct url_reader {
 	const char *root;      /* the URL of the mount, with a trailing slash */
@@ -80,55 +77,24 @@ static void name_by_url(struct url_reader *r)
 	text_add(&r->path, r->url_path.at);
 }
 
-/* Whether the text from `begin` to `end` ends as in "1.jpg". */
-static bool has_extension(const char *begin, const char *end)
+/*
+ * Returns the PATH in `rest`, the trimmed text after the URL, or "".  A PATH
+ * may contain any character, as in "take #1.wav".  So a comment needs a blank
+ * after its sign, and follows only the URL or a PATH in double quotes.  Sets
+ * *is_doubtful if a part of the PATH may be meant as a comment.
+ */
+static const char *find_path(char *rest, bool *is_doubtful)
 {
-	const char *at = end;
-
-	while (at > begin && isalnum((unsigned char)at[-1]))
-		at--;
-	return at > begin && at[-1] == '.' && at < end &&
-	       end - at <= EXTENSION_MAX;
-}
-
-/* A PATH may contain any character, as in "take #1.wav".  So the # or ; at
- * `sign` begins a comment only if it follows the URL or a whole file name, and
- * the text from there on does not look like a name itself. */
-static bool is_comment(const char *path, const char *sign)
-{
-	const char *end = sign;
-
-	while (end > path && strchr(BLANKS, end[-1]))
-		end--;
-	if (end > path && !has_extension(path, end))
-		return false;
-	if (!sign[1] || strchr(BLANKS, sign[1]))
-		return true;
-	return !has_extension(sign, sign + strlen(sign)) &&
-	       (end > path || strpbrk(sign, BLANKS));
-}
-
-/* Returns the PATH in `rest`, the trimmed text after the URL, or "".  Sets
- * *is_doubtful if a part of it may be meant as a comment. */
-static char *find_path(char *rest, bool *is_doubtful)
-{
-	char *quote = rest[0] && strchr("\"'", rest[0])
-			      ? strchr(rest + 1, rest[0])
-			      : NULL;
+	char *quote = rest[0] == '"' ? strchr(rest + 1, '"') : NULL;
 
 	if (quote && strchr("#;", quote[1 + strspn(quote + 1, BLANKS)])) {
 		*quote = '\0';
 		return rest + 1;
 	}
-	for (char *at = rest; (at = strpbrk(at, "#;")); at++) {
-		if (at > rest && !strchr(BLANKS, at[-1]))
-			continue;
-		if (is_comment(rest, at)) {
-			*at = '\0';
-			return textfile_trim(rest);
-		}
-		*is_doubtful = true;
-	}
+	if (rest[0] && strchr("#;", rest[0]) && strchr(BLANKS, rest[1]))
+		return "";
+	for (const char *at = rest; (at = strpbrk(at, "#;")); at++)
+		*is_doubtful |= at == rest || strchr(BLANKS, at[-1]);
 	return rest;
 }
 

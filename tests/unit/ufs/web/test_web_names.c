@@ -143,9 +143,10 @@ static void comments_are_told_from_paths(void **state ATTR_UNUSED)
 	static const char *const lines[][2] = {
 		{ "u # the first", "u" },
 		{ "u\t; see v.jpg", "u" },
-		{ "u #the first", "u" },
-		{ "u a b.jpg # was c.jpg", "a b.jpg" },
-		{ "u a #1.jpg #first", "a #1.jpg" },
+		{ "u #the first", "#the first" },
+		{ "u Vol.2 # 3.jpg", "Vol.2 # 3.jpg" },
+		{ "u a #1.jpg #first", "a #1.jpg #first" },
+		{ "u '90s rockin'", "'90s rockin'" },
 		{ "u #1", "#1" },
 		{ "u #1 cat.jpg", "#1 cat.jpg" },
 		{ "u a # b.jpg", "a # b.jpg" },
