@@ -48,12 +48,15 @@ static bool crc_is_usable(const struct s3 *s3)
 	return !s3->plain && s3->crc != S3_CRC_UNUSABLE;
 }
 
+/* Amazon documents that Object Lock requires an MD5 or the algorithm's name. */
 void s3_crc_choose_for_put(struct s3_step *put)
 {
 	const struct s3 *s3 = s3_write_of(put->http.write)->s3;
 
-	if (s3->verifies_crc && crc_is_usable(s3) && put->http.upload.len)
-		put->digests = S3_DIGEST_CRC;
+	if (!s3->verifies_crc || !crc_is_usable(s3) || !put->http.upload.len)
+		return;
+	put->digests = S3_DIGEST_CRC;
+	http_step_add(&put->http, "x-amz-sdk-checksum-algorithm", "CRC32C");
 }
 
 static void crc_take_field(struct s3_call *call, const char *name,

@@ -248,6 +248,8 @@ static void a_put_has_a_crc_where_that_is_verified(void **state ATTR_UNUSED)
 	assert_version("e");
 	assert_true(was_sent("x-amz-checksum-crc32c: 97N5Rg==\r\n"));
 	assert_true(was_sent(";host;x-amz-checksum-crc32c;"));
+	assert_true(was_sent("x-amz-sdk-checksum-algorithm: CRC32C\r\n"));
+	assert_true(was_sent(";x-amz-sdk-checksum-algorithm"));
 	assert_false(was_sent("Content-MD5"));
 
 	s3->crc = S3_CRC_UNUSABLE;
