@@ -775,8 +775,82 @@ static void temporary_files_form_a_series(void **state ATTR_UNUSED)
 		assert_stored(temporary(i), i, 10);
 }
 
+/* What the name "copy" has before the rename. */
+enum target { TARGET_ABSENT, TARGET_STORED, TARGET_PENDING, TARGETS };
+
+static void on_change_near_copy(void *owner, const char *path ATTR_UNUSED)
+{
+	const enum target *target = owner;
+	uint64_t size = 0;
+
+	if (bucket_has("copy"))
+		fake_ufs_content(f.bucket, "copy", &size);
+	else
+		assert_int_not_equal(*target, TARGET_STORED);
+	if (bucket_has("_SUCCESS") || !bucket_has("old"))
+		assert_int_equal(size, HEAVY);
+}
+
+/* The step is cut by its age, about `early_ms` after the rename is called.  The
+ * journal is slow, so the rename may be applied between the cut and its claims.
+ */
+static void rename_near_a_cut(enum target target, unsigned early_ms,
+			      bool fails_over)
+{
+	enum { CUT_MS = 15000, JOURNAL_MS = 300 };
+	static enum target observed;
+	uint64_t rename_ms;
+
+	start();
+	write_file("old", 1, 10, FIRST);
+	if (target == TARGET_STORED)
+		write_file("copy", 1, 10, FIRST);
+	persist("");
+	observed = target;
+	fake_ufs_observe(f.bucket,
+			 (struct fake_ufs_observer){ &observed, upload_ms,
+						     on_change_near_copy });
+	rename_ms = loop_now_ms(f.loop) + CUT_MS - early_ms;
+	if (target == TARGET_PENDING)
+		write_file("copy", 1, 10, FIRST);
+	for (unsigned i = 0; i < 14; i++) {
+		write_file(numbered("f", i), i, 10, FIRST);
+		run(1000);
+	}
+	write_file(temporary(1), 2, HEAVY, FIRST);
+	sim_disk_delay(f.master.disk, JOURNAL_MS);
+	assert_true(loop_now_ms(f.loop) < rename_ms);
+	run(rename_ms - loop_now_ms(f.loop));
+	move(temporary(1), "copy");
+	write_file("_SUCCESS", 1, 10, FIRST);
+	take_away("old", REMOVE_FILE);
+	sim_disk_delay(f.master.disk, 0);
+	if (fails_over)
+		master_again();
+	run(2 * SOON_MS);
+	/* These followed the file that the rename has replaced. */
+	if (target == TARGET_PENDING && bucket_has("f13"))
+		assert_true(bucket_has("copy"));
+	run(FENCED_MS + 2 * LONG_MS);
+	assert_stored("copy", 2, HEAVY);
+	assert_true(bucket_has("_SUCCESS") && !bucket_has("old"));
+	assert_null(strstr(bucket_paths(), ".copying-"));
+}
+
+static void a_rename_during_a_cut_keeps_the_order(void **state)
+{
+	for (unsigned i = 0; i < TARGETS * 2 * 3; i++) {
+		print_message("# variant %u\n", i);
+		setup_flat(state);
+		rename_near_a_cut(i % TARGETS, i / TARGETS / 2 * 250,
+				  i / TARGETS % 2);
+		teardown_workers(state);
+	}
+}
+
 TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
 	  FLAT(a_cut_leaves_files_that_await_their_rename),
+	  cmocka_unit_test(a_rename_during_a_cut_keeps_the_order),
 	  FLAT(a_wait_covers_files_that_await_their_rename),
 	  FLAT(temporary_files_form_a_series), FLAT(outdated_saves_are_skipped),
 	  cmocka_unit_test(saves_with_pauses_are_stored),
