@@ -105,7 +105,8 @@ int cmd_doctor(struct cli *cli, int argc, char **argv)
 	cli->wait_ms = WAIT_MS;
 	for (i = 0; i < ARRAY_SIZE(checks); i++) {
 		f = (struct finding){ 0 };
-		if (status && checks[i].look == doctor_cluster)
+		if (status && (checks[i].look == doctor_cluster ||
+			       checks[i].look == doctor_storage))
 			FOUND(&f, WARN,
 			      "choose one with `acached admin doctor FOLDER`",
 			      "not checked, because you have several mounts or "

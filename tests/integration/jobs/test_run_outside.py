@@ -68,6 +68,7 @@ def test_several_are_listed_and_chosen_by_their_folders(desk):
         admin(desk, *words, "two")
     said = doctor(desk)
     assert "several" in said and not re.search(" health ", said), said
+    assert "start the cluster" not in said
     assert mountpoints(desk, "two/") == ["one", "two"]
     assert len(mountpoints(desk, odd)) == 1
     assert mountpoints(desk, "acached_fuse", "data") == ["data"]
