@@ -90,6 +90,7 @@ def test_a_mount(desk: Any, bucket: Any) -> None:
     said = desk.unmount()
     assert "acached: deleted 1 object in the storage" in said
     check_requests(load(desk.dir), said, bucket.proxy)
+    assert outcome(desk.dir) == (0, True, False)
     desk.await_end()
 
 
@@ -101,6 +102,13 @@ def test_several_nodes(site: Any) -> None:
     check_requests(summary, said, site.proxy)
     assert said.count("is writable") == 1 and summary["nodes"] == 3
     assert said.count("deleted 3 objects and replaced 3 objects") == 1
+
+
+def test_the_status_of_several_nodes(site: Any) -> None:
+    for rank, task in enumerate(site.start([0, 1, 2], "exit $RANK", *JSON)):
+        task.finish(rank)
+    path, = site.dir.glob("*/" + JSON[1])
+    assert outcome(path.parent.parent) == (2, True, False)
 
 
 def test_the_commands_own_s3_requests(program: str, workdir: str,
@@ -141,3 +149,31 @@ def test_a_bad_file_is_refused_at_the_start(job: Job, name: str,
 def test_a_late_failure_is_a_warning(job: Job) -> None:
     job.run("touch logs", *JSON)
     assert "warning: cannot write --summary-json" in job.errors
+
+
+def outcome(top: Path) -> tuple[int, bool, bool]:
+    summary = load(top)
+    return summary["exit_status"], summary["writes_stored"], bool(summary["error"])
+
+
+def test_the_outcome(job: Job, bucket: Any) -> None:
+    job.use(bucket)
+    for status in 0, 7:
+        job.run(f"echo x >data/x; exit {status}", *JSON, status=status)
+        assert outcome(job.dir) == (status, True, False)
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    job.run("echo y >data/y", *JSON, "--persist-timeout=1s", status=125)
+    assert outcome(job.dir) == (125, False, True)
+
+
+@pytest.mark.parametrize("option, status", [
+    ("--no-such-option", 2), ("--cache-dir=/dev/null/x", 125)])
+def test_a_failed_start_leaves_no_old_summary(job: Job, option: str,
+                                              status: int) -> None:
+    path = job.dir / JSON[1]
+    job.run("true", *JSON)
+    job.run("true", option, *JSON, status=status)
+    assert not path.exists()
+    path.write_text("{}")
+    job.run("true", option, *JSON, status=status)
+    assert path.exists()

@@ -547,7 +547,8 @@ static void keeper_summarize(struct keeper *k, uint64_t start_ms,
 	if (k->o->s3)
 		run_s3_summarize(k);
 	if (k->o->summary_file &&
-	    summary_file_write(&o, &k->summary, nodes, start_ms, end_ms, &err))
+	    summary_file_write(&o, &k->summary, &k->failure, nodes, start_ms,
+			       end_ms, &err))
 		keeper_warn(k, TEXT_PATH(err.msg));
 }
 
@@ -590,6 +591,9 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 				k->o->is_mount ? MOUNT_BUSY_MS : UINT64_MAX);
 	k->summary.has_no_mountpoint = !k->o->n_storages;
 	disk_watch_conclude(&k->disk_watch, &k->summary);
+	k->summary.counts[SUMMARY_STATUS] =
+		k->o->is_mount ? 0 : (uint64_t)k->tasks.status;
+	k->summary.counts[SUMMARY_FAILED_NODES] = k->failure.code != 0;
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
 	if (started && k->plan->is_master)
@@ -683,6 +687,8 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 	struct err err = { 0 };
 	int misused = 0;
 
+	if (o->is_mount) /* The caller may have waited for the last one. */
+		summary_file_remove(o->summary_file);
 	if (o->s3)
 		k.s3_environment = run_s3_environment(o);
 	environment_clean();

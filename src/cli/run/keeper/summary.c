@@ -224,6 +224,9 @@ void summary_merge(struct summary *s, const char *line)
 	end = strrchr(end, COUNTS_MARK);
 	for (size_t i = 0; end && i < SUMMARY_COUNTS; i++)
 		sum.counts[i] += strtoull(end, &end, 10); /* \f is a space. */
+	sum.counts[SUMMARY_STATUS] =
+		MAX(s->counts[SUMMARY_STATUS],
+		    sum.counts[SUMMARY_STATUS] - s->counts[SUMMARY_STATUS]);
 	*s = sum;
 }
 

@@ -39,7 +39,9 @@ enum summary_count {
 	SUMMARY_MISSING_NAMES,
 	SUMMARY_REFETCHED_BYTES,
 	SUMMARY_OVERFLOW_BYTES,
-	SUMMARY_REQUESTS, /* and the following, by enum billed_kind */
+	SUMMARY_FAILED_NODES, /* on which acached itself has failed */
+	SUMMARY_STATUS,       /* of the commands: the highest, not the sum */
+	SUMMARY_REQUESTS,     /* and the following, by enum billed_kind */
 	SUMMARY_COUNTS = SUMMARY_REQUESTS + BILLED_KINDS
 };
 

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/run/run.h"
 #include "cli/run/storages.h"
 #include "cli/text.h"
 #include "launch/process.h"
@@ -17,6 +18,46 @@
 
 /* The keeper writes the file, and has none of the job's descriptors. */
 #define DESCRIPTORS "@(-|/dev/@(std*|fd/*)|/proc/*)"
+
+#define FLAG "--summary-json"
+
+enum { SUMMARY_BYTES_MAX = 1 << 20 };
+
+static bool summary_file_is_summary(const char *path)
+{
+	struct stat st;
+	json_t *json = stat(path, &st) == 0 && S_ISREG(st.st_mode) &&
+				       st.st_size < SUMMARY_BYTES_MAX
+			       ? json_load_file(path, 0, NULL)
+			       : NULL;
+	const bool is_summary = json_object_get(json, "finish_wait_ms");
+
+	json_decref(json);
+	return is_summary;
+}
+
+/* A symbolic link stays.  A file in a read-only directory is emptied. */
+void summary_file_remove(const char *path)
+{
+	char *real = path ? realpath(path, NULL) : NULL;
+
+	if (real && summary_file_is_summary(real) && unlink(real) &&
+	    errno != ENOENT && truncate(real, 0))
+		fprintf(stderr,
+			"acached: warning: cannot remove %s, which is the "
+			"summary of an earlier run: %m\n",
+			TEXT_PATH(real));
+	free(real);
+}
+
+void summary_file_remove_named(int argc, char **argv)
+{
+	for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++)
+		if (strcmp(argv[i - 1], FLAG) == 0)
+			summary_file_remove(argv[i]);
+		else if (strncmp(argv[i], FLAG "=", strlen(FLAG "=")) == 0)
+			summary_file_remove(argv[i] + strlen(FLAG "="));
+}
 
 /* Returns 0 or -errno.  The command may still create the directories. */
 static int summary_file_check_access(const char *path)
@@ -131,6 +172,25 @@ static json_t *summary_file_json(const struct run_options *o,
 	return all;
 }
 
+/* Any failure of acached may have cost a write, such as an unclosed file. */
+static void summary_file_add_outcome(json_t *all, const struct run_options *o,
+				     const struct summary *s,
+				     const struct err *failure)
+{
+	const bool has_failed =
+		failure->code || s->counts[SUMMARY_FAILED_NODES];
+	uint64_t status = s->counts[SUMMARY_STATUS];
+
+	if (!status && has_failed)
+		status = RUN_FAILED;
+	json_object_set_new(all, "exit_status", text_json_number(status));
+	json_object_set_new(all, "writes_stored",
+			    json_boolean(!has_failed || !o->writable));
+	json_object_set_new(all, "error",
+			    failure->code ? TEXT_JSON(text_str(failure->msg))
+					  : json_null());
+}
+
 static bool summary_file_store(const char *path, const json_t *json)
 {
 	FILE *out = fopen(path, "we");
@@ -144,14 +204,15 @@ static bool summary_file_store(const char *path, const json_t *json)
 }
 
 int summary_file_write(const struct run_options *o, const struct summary *s,
-		       unsigned nodes, uint64_t start_ms, uint64_t end_ms,
-		       struct err *err)
+		       const struct err *failure, unsigned nodes,
+		       uint64_t start_ms, uint64_t end_ms, struct err *err)
 {
 	const char *path = o->summary_file;
 	char *dir = mem_strn(path, (size_t)(strrchr(path, '/') - path) + 1);
 	json_t *json = summary_file_json(o, s, nodes, start_ms, end_ms);
 	int rv = process_make_dir(dir, 0777, err);
 
+	summary_file_add_outcome(json, o, s, failure);
 	if (!rv && !summary_file_store(path, json))
 		rv = err_set(err, -errno, "%s: %m", path);
 	json_decref(json);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -10,6 +11,7 @@
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "cli/run/processes.h"
+#include "cli/run/run.h"
 #include "runtime/system/id_map.h"
 
 enum { FIRST_TASK = 2, CONNECT_TRIES = 3000, CONNECT_PAUSE_US = 10000 };
@@ -99,10 +101,11 @@ static int tasks_meet(struct sockaddr_un a, socklen_t len, int *listener,
 					 a.sun_path + 1);
 }
 
-void tasks_report_end(int fd, bool has_succeeded)
+void tasks_report_end(int fd, int status)
 {
-	if (has_succeeded)
-		send(fd, "", 1, MSG_NOSIGNAL);
+	const uint16_t report = (uint16_t)status;
+
+	send(fd, &report, status ? sizeof(report) : 1, MSG_NOSIGNAL);
 	shutdown(fd, SHUT_WR);
 }
 
@@ -213,8 +216,13 @@ static bool tasks_receive(struct tasks *t, int fd)
 {
 	struct task_greeting g;
 	const ssize_t len = recv(fd, &g, sizeof(g), MSG_DONTWAIT);
+	uint16_t status = RUN_FAILED; /* of a task that has died */
 
 	t->succeeded += len == 1;
+	if (len == sizeof(status))
+		memcpy(&status, &g, sizeof(status));
+	if (len != 1 && len != sizeof(g))
+		t->status = MAX(t->status, status);
 	if (len != sizeof(g))
 		return false;
 	if (g.failure[0] && !t->failure.code)

@@ -4,7 +4,8 @@
  * They meet at an abstract Unix socket, which only one process can bind and
  * which leaves nothing behind.  Both sides check the other's uid.  A task sends
  * one greeting.  It shuts its side down when its command has ended, which to
- * the keeper is the same as its death, unless one byte reports a success first.
+ * the keeper is the same as its death, unless it reports first: one byte for a
+ * success, or two bytes with the exit status of a failure.
  */
 #pragma once
 
@@ -49,7 +50,7 @@ struct task_message {
  * process's CPUs, and o->launcher.failure. */
 int tasks_connect(const struct launcher *l, const struct run_options *o,
 		  int *listener, struct err *err) MUST_CHECK;
-void tasks_report_end(int fd, bool has_succeeded);
+void tasks_report_end(int fd, int status);
 /* For a task that has unmounted the mountpoint itself (mount/holder.h). */
 void tasks_send_counters(int fd, const struct summary *counters);
 
@@ -64,6 +65,7 @@ int tasks_accept_user(int listener);
 struct tasks {
 	int listener; /* -1 once all have arrived */
 	unsigned expected, arrived, ended, succeeded;
+	int status;     /* the highest of those that have ended */
 	cpu_set_t cpus; /* of all tasks; the keeper and its roles use them */
 	struct err failure;      /* of the first task that cannot start */
 	struct summary counters; /* from tasks_send_counters() */

@@ -360,12 +360,15 @@ int mount_main(int argc, char **argv)
 	char *folder;
 	int rv;
 
-	if (run_options_parse(&o, argc, argv, &cli.err))
+	if (run_options_parse(&o, argc, argv, &cli.err)) {
+		summary_file_remove_named(argc, argv);
 		return cli_misuse(&cli, "%s", cli.err.msg);
+	}
 	if (o.help) {
 		cli_help_command(stdout, cli.command);
 		return 0;
 	}
+	summary_file_remove(o.summary_file);
 	cli.quiet = o.quiet;
 	o.quiet = false; /* Each caller chooses for itself. */
 	settings_isolate();

@@ -83,7 +83,7 @@ static void task_end_command(struct run_task *t, int status)
 		close(t->lock_fd);
 	t->lock_fd = -1;
 	if (t->keeper_fd >= 0)
-		tasks_report_end(t->keeper_fd, status == 0);
+		tasks_report_end(t->keeper_fd, status);
 }
 
 static void task_start_command(struct run_task *t, const struct task_message *m)
@@ -280,8 +280,12 @@ static int task_run(struct run_task *t)
 	}
 	if (t->persister && kill(t->persister, SIGKILL) == 0)
 		spawn_wait(t->persister);
-	if (!survivors_report(&t->cli, &t->o, &t->command.guard, t->keeper))
+	if (!survivors_report(&t->cli, &t->o, &t->command.guard, t->keeper)) {
+		/* The summary cannot know of this failure. */
+		if (!t->status && !t->keeper_status)
+			summary_file_remove(t->o.summary_file);
 		t->keeper_status = RUN_FAILED;
+	}
 	if (t->command.was_interrupted)
 		task_die_of_interrupt();
 	if (t->status > 0)
@@ -402,14 +406,17 @@ int run_main(int argc, char **argv)
 	t.cli = (struct cli){ .errors = stderr,
 			      .group = run_usage.group,
 			      .command = &run_usage };
-	if (run_options_parse(&t.o, argc, argv, err))
+	if (run_options_parse(&t.o, argc, argv, err)) {
+		summary_file_remove_named(argc, argv);
 		return cli_misuse(&t.cli, "%s", err->msg);
+	}
 	if (t.o.help) {
 		cli_help_command(stdout, &run_usage);
 		return 0;
 	}
 	if (t.o.discarded)
 		return task_discard_writes(&t);
+	summary_file_remove(t.o.summary_file);
 	settings_isolate();
 	config_load_timeout_scale(NULL);
 	t.o.launcher.ports = settings_ports(&t.o);
