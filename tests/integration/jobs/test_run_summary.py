@@ -82,6 +82,25 @@ def test_nothing_is_destroyed_without_cause(job: Job, bucket: Any) -> None:
         assert not load(job.dir)["storages"][0]["writable"]
 
 
+def test_the_leftovers_of_an_earlier_run(job: Job, bucket: Any) -> None:
+    job.use(bucket)
+    for key in "abcd":
+        bucket.put(key, b"old")
+    bucket.proxy.inject(*({"fault": "status", "kind": kind, "status": 503}
+                          for kind in ("put", "post", "delete")))
+    job.run("rm data/[ab]; echo new >data/c", "--persist-timeout=1s",
+            status=125)
+    bucket.proxy.clear()
+    bucket.proxy.reset()
+    job.run("rm data/d", *JSON)
+    assert ("deleted 3 objects and replaced 1 object in the storage, 3 of them "
+            "for an interrupted run") in job.errors
+    summary = load(job.dir)
+    assert summary["complete"] and summary["written_bytes"] == 4
+    assert sum(summary["requests"].values()) == sum(
+        bucket.proxy.counts()["requests"].values())
+
+
 def test_a_mount(desk: Any, bucket: Any) -> None:
     desk.use(bucket)
     desk.mount(*JSON)

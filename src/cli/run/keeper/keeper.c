@@ -594,6 +594,10 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 	k->summary.counts[SUMMARY_STATUS] =
 		k->o->is_mount ? 0 : (uint64_t)k->tasks.status;
 	k->summary.counts[SUMMARY_FAILED_NODES] = k->failure.code != 0;
+	if (started) {
+		summary_add_leftovers(&k->summary, &k->leftovers);
+		k->leftovers = (struct summary){ 0 };
+	}
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
 	if (started && k->plan->is_master)
@@ -639,6 +643,19 @@ static void keeper_make_passes(struct keeper *k, uint64_t begin_ms)
 		else if (keeper_try_job(k, begin_ms))
 			return;
 	}
+}
+
+/* A failed start has no summary, so each node reports its own part. */
+static void keeper_say_leftovers(struct keeper *k)
+{
+	struct summary s = { 0 };
+	struct text line = { 0 };
+
+	summary_add_leftovers(&s, &k->leftovers);
+	summary_say_destroyed(&line, &s);
+	if (line.len && !k->o->quiet)
+		fputs(line.at, k->cli.errors);
+	text_close(&line);
 }
 
 /* Keeps the other nodes from waiting for this one. */
@@ -710,6 +727,7 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 				crypto_check(CRYPTO_REQUIRED, &k.cli.err))) {
 		settings_identify(&k.settings, o);
 		keeper_make_passes(&k, begin_ms);
+		keeper_say_leftovers(&k);
 	} else {
 		keeper_refuse(&k, k.failure.msg);
 	}

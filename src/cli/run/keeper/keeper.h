@@ -35,6 +35,7 @@ struct keeper {
 	} roles[KEEPER_FUSE + RUN_STORAGES_MAX];
 	struct cli cli;
 	struct summary summary;
+	struct summary leftovers; /* of this node's passes for them */
 	struct disk_watch disk_watch;
 	bool has_killed_mountpoints;
 	/* For keeper_hurry_writes().  A round persists the earlier changes. */

@@ -334,6 +334,9 @@ int keeper_stop_role(struct keeper *k, unsigned role)
 	if (keeper_has_served(k) && role < KEEPER_FUSE)
 		summary_collect(&k->summary, k->plan->state_dir,
 				role_name(role));
+	else if (k->plan->interrupted_ms && role < KEEPER_FUSE)
+		summary_collect(&k->leftovers, k->plan->state_dir,
+				role_name(role));
 	k->cli.err = (struct err){ 0 };
 	kill(c->pid, SIGNAL_STOP);
 	keeper_hurry_stop(k, role);

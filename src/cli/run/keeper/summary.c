@@ -161,6 +161,19 @@ void summary_collect(struct summary *s, const char *state_dir, const char *role)
 	summary_ask_all(s, state_dir, role, ASK_MS);
 }
 
+void summary_add_leftovers(struct summary *s, const struct summary *leftovers)
+{
+	const uint64_t *n = leftovers->counts;
+
+	s->persisted_bytes += leftovers->persisted_bytes;
+	s->counts[SUMMARY_DELETED] += n[SUMMARY_DELETED];
+	s->counts[SUMMARY_REPLACED] += n[SUMMARY_REPLACED];
+	s->counts[SUMMARY_FOR_LEFTOVERS] +=
+		n[SUMMARY_DELETED] + n[SUMMARY_REPLACED];
+	for (size_t i = SUMMARY_REQUESTS; i < SUMMARY_COUNTS; i++)
+		s->counts[i] += n[i];
+}
+
 bool summary_has_open_request(const char *state_dir)
 {
 	struct summary s = { 0 };
@@ -248,7 +261,7 @@ static const char *plural(uint64_t n)
 	return n == 1 ? "" : "s";
 }
 
-static void summary_say_destroyed(struct text *t, const struct summary *s)
+void summary_say_destroyed(struct text *t, const struct summary *s)
 {
 	const uint64_t deleted = s->counts[SUMMARY_DELETED];
 	const uint64_t replaced = s->counts[SUMMARY_REPLACED];
@@ -262,7 +275,11 @@ static void summary_say_destroyed(struct text *t, const struct summary *s)
 	if (replaced)
 		text_addf(t, " replaced %" PRIu64 " object%s", replaced,
 			  plural(replaced));
-	text_add(t, " in the storage\n");
+	text_add(t, " in the storage");
+	if (s->counts[SUMMARY_FOR_LEFTOVERS])
+		text_addf(t, ", %" PRIu64 " of them for an interrupted run",
+			  s->counts[SUMMARY_FOR_LEFTOVERS]);
+	text_add(t, "\n");
 }
 
 /* A directory as the storage gets no requests. */

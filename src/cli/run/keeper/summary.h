@@ -39,9 +39,10 @@ enum summary_count {
 	SUMMARY_MISSING_NAMES,
 	SUMMARY_REFETCHED_BYTES,
 	SUMMARY_OVERFLOW_BYTES,
-	SUMMARY_FAILED_NODES, /* on which acached itself has failed */
-	SUMMARY_STATUS,       /* of the commands: the highest, not the sum */
-	SUMMARY_REQUESTS,     /* and the following, by enum billed_kind */
+	SUMMARY_FAILED_NODES,  /* on which acached itself has failed */
+	SUMMARY_STATUS,        /* of the commands: the highest, not the sum */
+	SUMMARY_FOR_LEFTOVERS, /* of the deleted and replaced objects */
+	SUMMARY_REQUESTS,      /* and the following, by enum billed_kind */
 	SUMMARY_COUNTS = SUMMARY_REQUESTS + BILLED_KINDS
 };
 
@@ -68,6 +69,11 @@ struct summary {
  * stops: a worker fetches for other nodes until all of them are done. */
 void summary_collect(struct summary *s, const char *state_dir,
 		     const char *role);
+
+/* Adds what persisting an earlier run's writes has done to the storage. */
+void summary_add_leftovers(struct summary *s, const struct summary *leftovers);
+/* Adds the line on deleted and replaced objects, if there are any. */
+void summary_say_destroyed(struct text *t, const struct summary *s);
 
 /* Whether a mountpoint is known to have an unanswered request just now. */
 bool summary_has_open_request(const char *state_dir);
