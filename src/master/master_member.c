@@ -84,6 +84,9 @@ static void on_applying(void *owner, const struct namespace *ns,
 	    precheck_follow(ns, &record->remove.at, &v, NULL) ||
 	    !S_ISDIR(v.mode))
 		return;
+	/* It will be refused, and workers would stop sharing the files. */
+	if (!(v.flags & ATTR_WRITABLE))
+		return;
 	first = ended_log_add_tree(&m->ended, record->stamp.time_ms, ns, v.id);
 	if (replaced)
 		replaced_add_notes(replaced, first);

@@ -221,3 +221,16 @@ def test_generated_operations_on_four_nodes(site):
     assert f"discarded {files} scratch" in "".join(t.finish() for t in tasks)
     assert site.stored() == before
     assert methods(site.proxy) <= {"get", "head", "list"}
+
+
+def test_a_refused_removal_leaves_the_files_to_other_jobs(job, bucket):
+    job.use(bucket)
+    bucket.put("set/d/f", b"stored\n")
+    freeze(job)
+    rest = job.storage[2:]
+    job.storage = ["--ufs", bucket.uri + "/v1", *rest]
+    job.run("cat data/d/f; ! $0 fs rm -R /d && sleep 1")
+    (job.dir / "v1").write_bytes(test_run.stored(bucket, "v1"))
+    bucket.s3.delete_object(Bucket=bucket.name, Key="set/d/f")
+    job.storage = ["--ufs", "v1", *rest]
+    assert job.run("cat data/d/f") == "stored\n"
