@@ -21,8 +21,8 @@ CHANGES = """cd data; cat kept >/dev/null; ! test -e missing
     rm single; rm -r tree; mv moved elsewhere; mv dir renamed; chmod 600 kept
     echo new >new; echo again >over; mv source target
     echo saved >tmp; mv tmp latest"""
-KEYS = ["kept", "single", "moved", "dir/a", "over", "source", "target", "latest",
-        *(f"tree/{i % 2}/{i}" for i in range(7))]
+KEYS = ["kept", "single", "moved", "dir/a", "over", "source", "target",
+        "latest", *(f"tree/{i % 2}/{i}" for i in range(7))]
 
 
 def load(top: Path) -> dict[str, Any]:
@@ -172,7 +172,8 @@ def test_a_late_failure_is_a_warning(job: Job) -> None:
 
 def outcome(top: Path) -> tuple[int, bool, bool]:
     summary = load(top)
-    return summary["exit_status"], summary["writes_stored"], bool(summary["error"])
+    return (summary["exit_status"], summary["writes_stored"],
+            bool(summary["error"]))
 
 
 def test_the_outcome(job: Job, bucket: Any) -> None:
