@@ -48,7 +48,8 @@ def test_a_far_larger_disk_is_named_once(site: UserHosts) -> None:
         disk frozen $((5 * unit)); mount -o remount,ro frozen
         disk nfs/below $((5 * unit)); hang nfs; ln -s ../nfs/x 'fast one/tmp'
         mkdir ram; mount -t tmpfs -o size=$((5 * unit)) none ram""")
-    assert str(site.home) not in site.sh(RUN.format("--read-only"))
+    assert all(" is writable at " in line or str(site.home) not in line
+               for line in site.sh(RUN.format("")).splitlines())
 
     prepare(site, "install -d -o bob 'fast one/bob'")
     tasks = [site.spawn(
