@@ -267,7 +267,7 @@ static void release_slot(struct http_client *c, struct http_req *r, int rv)
 		o.what = HTTP_ANSWERED;
 	if (o.what == HTTP_ANSWERED)
 		o.wait_us = http_handle_wait_us(r->handle);
-	http_slots_release(&c->slots, &o);
+	http_slots_release(&c->slots, r, &o);
 }
 
 /* How long the request may make no progress in its current phase. */

@@ -59,7 +59,8 @@ struct http_slot_wait {
 	struct http_slots_user *user;
 	unsigned overtaken; /* by so many requests */
 	bool by_name, granted;
-	bool paced; /* The storage was throttling when it got its slot. */
+	bool awaited; /* A program waited for this read when it got its slot. */
+	bool paced;   /* The storage was throttling when it got its slot. */
 };
 
 /* After so many refusals, the storage may be refusing just this key. */

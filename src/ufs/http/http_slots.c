@@ -26,6 +26,8 @@ enum {
 	LOG_EVERY_MS = 10000,
 	/* In two of so many paced turns, read-ahead does not give way. */
 	UNAWAITED_EVERY = 64,
+	/* So often, a blocked queue is searched for a read that is awaited. */
+	SEARCH_EVERY_MS = 50,
 	/* A longer time without a refusal ends a period of throttling. */
 	THROTTLING_GAP_MS = 6000,
 	PACED_GAP_MS = 30000,
@@ -39,6 +41,8 @@ struct http_slots {
 	struct backlog backlog;
 	struct list queue; /* of requests that wait for a slot */
 	unsigned taken;
+	unsigned awaited;     /* of those, by requests with slot.awaited */
+	uint64_t search_ms;   /* Until then, the queue is not searched again. */
 	uint64_t max_sockets; /* of the process, for the limit to grow */
 	unsigned first;       /* limit until the host name is resolved */
 	bool answered; /* a response has arrived, so the name is resolved */
@@ -137,7 +141,7 @@ void http_slots_leave(struct http_slots_user *u)
 	mutex_unlock(&s->mutex);
 	if (!last)
 		return;
-	assert(s->taken == 0 && list_empty(&s->queue));
+	assert(s->taken == 0 && s->awaited == 0 && list_empty(&s->queue));
 	if (adapts(&s->limit))
 		metric_add(METRIC_ufs_limit, -(uint64_t)s->limit.now);
 	mutex_close(&s->mutex);
@@ -146,6 +150,16 @@ void http_slots_leave(struct http_slots_user *u)
 }
 
 /* ---- the queue ---- */
+
+static bool is_awaited(const struct http_req *r)
+{
+	return r->awaited ? *r->awaited : !r->background;
+}
+
+static bool is_awaited_read(const struct http_req *r)
+{
+	return !r->upload && is_awaited(r);
+}
 
 /* Returns whether `r` goes before the queued request, and counts that. */
 static bool queue_overtake(const struct http_req *r, struct http_req *queued)
@@ -175,6 +189,8 @@ void http_slots_queue(struct http_slots_user *u, struct http_req *r,
 			      list_entry(before->prev, struct http_req, link)))
 		before = before->prev;
 	list_push_back(before, &r->link);
+	if (is_awaited_read(r))
+		s->search_ms = 0;
 	mutex_unlock(&s->mutex);
 }
 
@@ -183,6 +199,7 @@ void http_slots_withdraw(struct http_slots_user *u, struct http_req *r)
 	mutex_lock(&u->slots->mutex);
 	list_remove(&r->link);
 	u->slots->taken -= r->slot.granted;
+	u->slots->awaited -= r->slot.awaited;
 	mutex_unlock(&u->slots->mutex);
 }
 
@@ -230,7 +247,7 @@ static void on_paced(struct timer *t)
  * that are always refused cannot take all turns. */
 static unsigned paced_rank(const struct http_slots *s, const struct http_req *r)
 {
-	const bool awaited = r->awaited ? *r->awaited : !r->background;
+	const bool awaited = is_awaited(r);
 
 	if (r->suspect && s->turn % 2 == 0)
 		return awaited && s->turn % UNAWAITED_EVERY ? 2 : 4;
@@ -261,25 +278,51 @@ static struct http_req *choose_paced_locked(struct http_slots *s)
 	return best;
 }
 
+/* Returns the first queued read that a program waits for, or NULL.  Nobody
+ * reports that a program has begun to wait, so the search is repeated. */
+static struct http_req *search_awaited_locked(struct http_slots *s)
+{
+	if (s->now_ms < s->search_ms)
+		return NULL;
+	for (struct list *l = s->queue.next; l != &s->queue; l = l->next)
+		if (is_awaited_read(list_entry(l, struct http_req, link)))
+			return list_entry(l, struct http_req, link);
+	s->search_ms = s->now_ms + SEARCH_EVERY_MS;
+	return NULL;
+}
+
+static void grant_later(struct http_slots_user *u, uint64_t delay_ms)
+{
+	loop_timer_stop(&u->paced);
+	loop_timer_start(u->loop, &u->paced, delay_ms, on_paced);
+}
+
 static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 {
 	const unsigned room = backlog_max_requests(&s->backlog, s->now_ms);
 	const unsigned limit = MAX(MIN(s->limit.now, room), s->limit.min);
+	const unsigned bound = MAX(MIN(s->limit.max, room), s->limit.min);
 	struct http_slots_user *u;
 	struct http_req *r;
 	uint64_t delay_ms;
 
-	while (!list_empty(&s->queue) && s->taken < limit) {
+	while (!list_empty(&s->queue) &&
+	       s->taken < (s->awaited ? limit : bound)) {
 		delay_ms = pace_delay_ms(&s->pace, s->now_ms);
 		if (delay_ms) {
-			loop_timer_stop(&caller->paced);
-			loop_timer_start(caller->loop, &caller->paced, delay_ms,
-					 on_paced);
+			grant_later(caller, delay_ms);
 			return;
 		}
-		r = s->pace.rate || room < s->limit.now
-			    ? choose_paced_locked(s)
-			    : list_entry(s->queue.next, struct http_req, link);
+		if (s->taken >= limit)
+			r = search_awaited_locked(s);
+		else if (s->pace.rate || room < s->limit.now)
+			r = choose_paced_locked(s);
+		else
+			r = list_entry(s->queue.next, struct http_req, link);
+		if (!r) {
+			grant_later(caller, s->search_ms - s->now_ms);
+			return;
+		}
 		if (s->taken >= s->first && !s->answered && r->slot.by_name)
 			return;
 		pace_note_sent(&s->pace, s->now_ms);
@@ -287,6 +330,8 @@ static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 		u = r->slot.user;
 		s->taken++;
 		r->slot.granted = true;
+		r->slot.awaited = is_awaited_read(r);
+		s->awaited += r->slot.awaited;
 		list_remove(&r->link);
 		list_push_back(&u->granted, &r->link);
 		if (u != caller)
@@ -385,7 +430,8 @@ bool http_slots_are_paced(struct http_slots_user *u)
 	return paced;
 }
 
-void http_slots_release(struct http_slots_user *u, const struct http_outcome *o)
+void http_slots_release(struct http_slots_user *u, const struct http_req *r,
+			const struct http_outcome *o)
 {
 	const uint64_t now_ms = loop_now_ms(u->loop);
 	struct http_slots *s = u->slots;
@@ -395,6 +441,7 @@ void http_slots_release(struct http_slots_user *u, const struct http_outcome *o)
 
 	mutex_lock(&s->mutex);
 	s->taken--;
+	s->awaited -= r->slot.awaited;
 	s->answered |= o->answered;
 	if (s->now_ms < now_ms)
 		s->now_ms = now_ms;

@@ -8,6 +8,10 @@
  * scarce (backlog.h).  No limit grows while the connections to all storages
  * take half of the descriptors that the process may have.
  *
+ * Read-ahead, loads and uploads may take all slots, and then stall.  If only
+ * they are in flight, one read that a program waits for may exceed the adaptive
+ * limit, though not its maximum.
+ *
  * While the storage throttles, pace.h spaces the requests.  The oldest request
  * that a program waits for then goes first, as it does if connections are
  * scarce.
@@ -28,7 +32,7 @@ struct http_slots_user {
 	struct loop *loop;
 	void (*ready)(struct http_slots_user *u);
 	struct task wake;
-	struct timer paced; /* until the pace allows another request */
+	struct timer paced; /* until another request may get a slot */
 	/* Protected by the mutex of the slots. */
 	struct list link;    /* among the users that can be alerted */
 	struct list granted; /* requests that have a slot, but are not sent */
@@ -76,7 +80,7 @@ struct http_outcome {
 	uint32_t wait_us; /* time to the first byte of the response */
 };
 
-void http_slots_release(struct http_slots_user *u,
+void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 			const struct http_outcome *o);
 
 /* The clients share one backlog.  Call nothing else here while it is locked. */

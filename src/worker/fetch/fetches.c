@@ -359,6 +359,8 @@ static void fetch_queue(struct fetch *fetch)
 	shares_wait(&fetcher->fetches.shares, &fetch->share,
 		    fetch_party(fetch->file->mount, fetch->relayed),
 		    buffer_cost(fetch->len));
+	if (fetch->awaited)
+		shares_promote(&fetcher->fetches.shares, &fetch->share);
 	begin_queued(fetcher);
 	if (fetch->state == FETCH_QUEUED)
 		metric_add(METRIC_fetch_waits, 1);
@@ -387,6 +389,7 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	fetch->refs = 1;
 	fetch->len = (size_t)(fetch->end - fetch->offset);
 	fetch->instead_of = o->instead_of;
+	fetch->awaited = o->awaited;
 	fetch->background = o->background;
 	fetch->preload = o->preload;
 	if (fetch_is_guess(fetch))
@@ -429,9 +432,8 @@ void fetch_claim(struct fetch *fetch, uint64_t load)
 }
 
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,
-		   uint32_t instead_of, bool skip_store)
+		   struct fetch_options o, bool skip_store)
 {
-	const struct fetch_options o = { .instead_of = instead_of };
 	struct fetch *fetch;
 
 	end = least(end, f->length);

@@ -46,6 +46,9 @@ struct fetches {
 struct fetch_options {
 	uint32_t instead_of; /* as in read_request */
 	bool exact; /* Do not extend the range to all of a small file. */
+	/* A program is about to wait for it.  The request may be queued for the
+	 * storage before fetch_wait() could say so. */
+	bool awaited;
 	/* For a load job.  The storage serves readers' fetches first. */
 	bool background;
 	/* For an automatic preload if `background` is set, and otherwise for a
@@ -71,7 +74,7 @@ void fetch_claim(struct fetch *fetch, uint64_t load);
 /* Starts parallel fetches for all missing ranges up to `end`.  With
  * `skip_store`, ranges that the store has are fetched too. */
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,
-		   uint32_t instead_of, bool skip_store);
+		   struct fetch_options o, bool skip_store);
 /* Calls `done` when all bytes before the file offset `until` are in the buffer.
  * With UINT64_MAX, calls it when the range has been cached or rejected. */
 void fetch_wait(struct fetch *fetch, struct fetch_wait *wait, uint64_t until);

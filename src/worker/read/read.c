@@ -562,6 +562,8 @@ static bool reader_fetch(struct read_call *r)
 {
 	const uint64_t at = r->offset + r->done;
 	const bool is_advised = r->ahead.advice.run && r->method != BY_REFETCH;
+	const struct fetch_options o = { .instead_of = r->instead_of,
+					 .awaited = !r->fetched.unawaited };
 	uint64_t end = r->offset + r->len;
 
 	if (is_advised ? readahead_first_missing(r->file, at, end) >= end
@@ -578,10 +580,9 @@ static bool reader_fetch(struct read_call *r)
 	r->is_unforeseen = !r->fetched.unawaited &&
 			   !(is_advised && r->ahead.advice.continues);
 	if (is_advised)
-		readahead_fetch(r->file, &r->ahead, at, r->instead_of);
+		readahead_fetch(r->file, &r->ahead, at, o);
 	else
-		fetch_missing(r->file, at, end, r->instead_of,
-			      r->method == BY_REFETCH);
+		fetch_missing(r->file, at, end, o, r->method == BY_REFETCH);
 	return true;
 }
 

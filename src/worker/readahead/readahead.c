@@ -57,18 +57,15 @@ void readahead_classify(struct file *f, struct readahead_read *read,
 }
 
 void readahead_fetch(struct file *f, const struct readahead_read *read,
-		     uint64_t at, uint32_t instead_of)
+		     uint64_t at, struct fetch_options o)
 {
 	const struct access_advice *a = &read->advice;
 	const uint64_t share = streams_share(f, a->run);
-	/* All of a small file would not stay in memory until it is read. */
-	const bool exact = f->fetcher->ahead.refusing &&
-			   a->kind == ACCESS_SEQUENTIAL &&
-			   (a->continues || share < a->ahead);
-	const struct fetch_options o = { .instead_of = instead_of,
-					 .exact = exact };
 	uint64_t end = readahead_part_end(f, read->end - 1);
 
+	/* All of a small file would not stay in memory until it is read. */
+	o.exact = f->fetcher->ahead.refusing && a->kind == ACCESS_SEQUENTIAL &&
+		  (a->continues || share < a->ahead);
 	if (a->edge != read->end) /* backward, or late */
 		end = read->end;
 	else if (!a->whole || !f->sweep.running)

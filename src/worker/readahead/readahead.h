@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include "worker/fetch/fetches.h"
 #include "worker/readahead/parts.h"
 #include "worker/readahead/patterns.h"
 
@@ -23,9 +24,9 @@ struct readahead_read {
 void readahead_classify(struct file *f, struct readahead_read *read,
 			uint64_t offset, size_t len, struct read_intent intent);
 /* Fetches what a classified read lacks from `at` on.  The last request includes
- * the first bytes of read-ahead.  `instead_of` is as in read_request. */
+ * the first bytes of read-ahead.  It chooses `o.exact` itself. */
 void readahead_fetch(struct file *f, const struct readahead_read *read,
-		     uint64_t at, uint32_t instead_of);
+		     uint64_t at, struct fetch_options o);
 /* Fetches ahead of a read.  Call it whenever the read has to wait, and when it
  * has been `served`.  `f` may be NULL. */
 void readahead_continue(struct file *f, struct readahead_read *read,

@@ -179,7 +179,8 @@ static void fetch_near_reader(struct file *f, uint64_t offset, bool backward)
 		if (!readahead_may_start(f) ||
 		    !env_is_home(f->fetcher->env, readahead_block(f, at), 0))
 			return;
-		fetch_missing(f, at, at + part, 0, false);
+		fetch_missing(f, at, at + part, (struct fetch_options){ 0 },
+			      false);
 		if (backward && !at)
 			return;
 		at = backward ? at - part : at + part;

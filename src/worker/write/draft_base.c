@@ -149,8 +149,8 @@ static bool read_missing(struct draft_base *base)
 		return false;
 	}
 	fetch_missing(base->file, at,
-		      at + AHEAD < base->length ? at + AHEAD : base->length, 0,
-		      base->skip_store);
+		      at + AHEAD < base->length ? at + AHEAD : base->length,
+		      (struct fetch_options){ 0 }, base->skip_store);
 	fetch = fetch_find(base->file, at);
 	if (!fetch) /* The range has reached the store meanwhile. */
 		return true;

@@ -1,6 +1,7 @@
 """Read-ahead across small files, with requests counted at the proxy."""
 
 import collections
+import concurrent.futures
 import http.client
 import os
 import random
@@ -183,3 +184,26 @@ def test_a_reader_outlasts_the_errors_of_its_guess(tree):
                         for name in names[3:8]))
     tree.read(names)
     assert tree.guessed() and tree.gets()[names[3]] == 4
+
+
+def test_stalled_guesses_hold_up_no_other_read(tree):
+    def limit():
+        return tree.workers[0].metrics()["acached_ufs_requests_limit"]
+
+    names = tree.put(hashed()[:40])
+    flaky, other = tree.put(["flaky", "other"])
+    tree.start("s3.timeout=600s", workers=1)
+    tree.proxy.inject({"fault": "status", "status": 500, "key": flaky,
+                       "count": 6},
+                      *({"fault": "stall", "key": name} for name in names[8:]))
+    tree.read([flaky])
+    assert limit() == 1
+    tree.read(names[:8])
+    acached.wait_for("the guesses have all slots",
+                     lambda: tree.proxy.held() >= limit())
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        try:
+            pool.submit(tree.read, [other]).result(acached.PATIENCE_S)
+        finally:
+            tree.proxy.clear()
+            tree.proxy.release()

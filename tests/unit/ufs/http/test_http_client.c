@@ -299,6 +299,13 @@ static void no_more_are_in_flight_than_allowed(void **state ATTR_UNUSED)
 		assert_int_equal(g[i].rv, 0);
 }
 
+static void wait_until_sent(const struct get *g)
+{
+	for (int i = 0; i < 5000 && !g->http.handle; i++)
+		pass(1);
+	assert_non_null(g->http.handle);
+}
+
 /* A request like `first` is sent before earlier ones like `later`. */
 static void assert_overtakes(struct get first, struct get later)
 {
@@ -311,9 +318,7 @@ static void assert_overtakes(struct get first, struct get later)
 	wait_for_requests(MAX_IN_FLIGHT);
 	submit(&reader);
 	http_fake_answer(f.server, OK, false);
-	for (int i = 0; i < 5000 && !reader.http.handle; i++)
-		pass(1);
-	assert_non_null(reader.http.handle);
+	wait_until_sent(&reader);
 	assert_null(load[MAX_IN_FLIGHT].http.handle);
 	for (size_t i = 0; i < ARRAY_SIZE(load); i++)
 		http_fake_answer(f.server, OK, false);
@@ -333,6 +338,69 @@ static void read_ahead_waits_behind_awaited_reads(void **state ATTR_UNUSED)
 
 	assert_overtakes((struct get){ .http.awaited = &yes },
 			 (struct get){ .http.awaited = &no });
+}
+
+/* Refusals lower the limit to one request, which the server then holds. */
+static void stall_the_only_slot(struct get *stalled)
+{
+	http_client_free(f.client);
+	f.client = http_client_new(&(struct http_config){
+		.loop = f.loop,
+		.min_in_flight = 1,
+		.max_in_flight = MAX_IN_FLIGHT,
+		.connect_timeout_ms = 60000,
+		.stall_s = 60,
+	});
+	for (unsigned limit = MAX_IN_FLIGHT; limit > 1; limit /= 2) {
+		pass(2);
+		http_fake_answer(f.server,
+				 "HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n",
+				 false);
+		get(&(struct get){ 0 });
+	}
+	submit(stalled);
+	wait_for_requests(1);
+}
+
+static void a_stalled_guess_holds_up_no_reader(void **state ATTR_UNUSED)
+{
+	static const _Atomic bool yes = true, no = false;
+	_Atomic bool is_read = false;
+	struct get stalled = { .http.awaited = &no }, unread = stalled;
+	struct get guess = { .http.awaited = &is_read };
+	struct get first = { .http.awaited = &yes }, second = first;
+
+	stall_the_only_slot(&stalled);
+	submit(&unread);
+	submit(&guess);
+	submit(&first);
+	submit(&second);
+	assert_non_null(first.http.handle);
+	assert_null(second.http.handle);
+	http_cancel(&first.http);
+	wait_until_sent(&second);
+	http_cancel(&second.http);
+	pass(5);
+	assert_null(guess.http.handle);
+	is_read = true;
+	wait_until_sent(&guess);
+	assert_null(unread.http.handle);
+	http_cancel(&unread.http);
+	http_cancel(&stalled.http);
+	http_cancel(&guess.http);
+	loop_uv_run(f.loop);
+}
+
+static void readers_keep_to_a_lowered_limit(void **state ATTR_UNUSED)
+{
+	struct get stalled = { 0 }, reader = { 0 };
+
+	stall_the_only_slot(&stalled);
+	submit(&reader);
+	assert_null(reader.http.handle);
+	http_cancel(&reader.http);
+	http_cancel(&stalled.http);
+	loop_uv_run(f.loop);
 }
 
 static void on_done_before_others(struct http_req *r, int rv)
@@ -699,6 +767,8 @@ TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(no_more_are_in_flight_than_allowed),
 	  TEST_WITH(background_requests_wait_behind_others),
 	  TEST_WITH(read_ahead_waits_behind_awaited_reads),
+	  TEST_WITH(a_stalled_guess_holds_up_no_reader),
+	  TEST_WITH(readers_keep_to_a_lowered_limit),
 	  TEST_WITH(a_background_request_is_not_starved),
 	  TEST_WITH(a_name_is_resolved_by_few_requests),
 	  TEST_WITH(broken_connections_may_be_tried_again),

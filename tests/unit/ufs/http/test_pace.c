@@ -100,7 +100,7 @@ static void on_answer(struct timer *t)
 		.wait_us = f.latency_ms * 1000,
 	};
 
-	http_slots_release(&r->node->user, &o);
+	http_slots_release(&r->node->user, &r->req, &o);
 	f.served += served;
 	f.refused += !served;
 	r->served += served;
@@ -155,7 +155,7 @@ static void stop(void)
 		     r < n->readers + f.n_readers; r++) {
 			if (r->sent) {
 				loop_timer_stop(&r->answer);
-				http_slots_release(&n->user, &o);
+				http_slots_release(&n->user, &r->req, &o);
 			} else {
 				http_slots_withdraw(&n->user, &r->req);
 			}
