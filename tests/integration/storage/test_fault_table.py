@@ -43,7 +43,8 @@ class Stage:
         # Each connection that another row has kept would cost one more reset,
         # and names that other rows look up have directories listed.  If the
         # mount serves another row's request meanwhile, a 429 or 503 does not
-        # count as an attempt, and the backoff starts over.
+        # count as an attempt, and the backoff starts over.  If rows happen to
+        # run in order, read-ahead would fetch the objects of later ones.
         own = row.kind != "get" or row.injected["fault"] == "reset" or \
             row.injected.get("status") in (429, 503)
         name = row.dir.replace("/", "-") if own else \
@@ -53,7 +54,8 @@ class Stage:
         self.tops[row] = top
         if known:
             return
-        more = [w for o in row.options for w in ("--option", o)]
+        more = [w for o in (*row.options, "acached.preload=false")
+                for w in ("--option", o)]
         if row.alone and row.kind == "any":
             self.proxy(row).inject(row.fault())
         self.cluster.mount_s3("/" + name, self.bucket.name,

@@ -240,7 +240,9 @@ class Fault(FaultRow):
     def prepare(self, cluster, port):
         storage = self.storage
         storage.put("faults/%s/%s" % (self.name, self.key), self.body)
-        mount = storage.mount("faults/" + self.name, port)
+        # Read-ahead would take the faults of rows that happen to run later.
+        mount = storage.mount("faults/" + self.name, port).but(
+            {"acached.preload": "false"})
         if "count" not in self.injected:
             mount = impatient(storage, mount)
         if self.what == "a corrupt listing":
