@@ -2,7 +2,7 @@
 
 Each binary runs each job once.  While a cost looks worse than another binary's,
 both run the job again, for up to --rounds runs.  A cost that is still worse
-then is a missed target.  A failed job or a wrong byte fails the benchmark.
+then is a missed target.  A failed job or a wrong result fails the benchmark.
 
 Some seeds also draw a sequence of jobs on one cache, which is compared as a
 whole (lib/compare_sequences.py).
@@ -86,7 +86,7 @@ def measure_job(world, runs, case, job, programs):
                 for name in runs.used_heuristics(job, path)}
         run = functools.partial(runs.costs, job)
         return {"costs": measure(world, case, run, programs),
-                "ideal": compare_ideal.is_cold(job) and
+                "ideal": compare_ideal.has_ideal(job) and
                 compare_ideal.measure_ideal(world, job)}
 
 

@@ -20,8 +20,10 @@ TRIES = 2  # The quickest counts.
 WORST = 10
 
 
-def is_cold(job: Job) -> bool:
-    return job.cache in ("cold", "small")
+def has_ideal(job: Job) -> bool:
+    """The ideal only reads, and has no cache."""
+    return job.cache in ("cold", "small") and \
+        job.kind in ("general", "in-order")
 
 
 def is_predictable(job: Job, ideal: dict[str, float]) -> bool:

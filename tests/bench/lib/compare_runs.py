@@ -14,6 +14,7 @@ import signal
 import subprocess
 import sys
 import time
+import types
 
 import acached
 import compare_sequences
@@ -91,7 +92,7 @@ class Runs:
     def data_of(self, *jobs):
         self.world.server.request("PUT", drawn.BUCKET)
         for job in {job.data: job for job in jobs}.values():
-            for name, size in job.reads.items():
+            for name, size in (job.reads | job.captions).items():
                 self.bucket.save(name, drawn.contents(name, size), size)
             for name, size in job.others.items():
                 self.bucket.request("PUT",
@@ -105,8 +106,10 @@ class Runs:
         if job.access == "--s3":
             options = ["--s3"]
         else:
-            options = ["--ufs", "s3://%s/%s" % (drawn.BUCKET, job.data),
-                       job.data, "-o", "ro"]
+            options = []
+            if job.reads:
+                options += ["--ufs", "s3://%s/%s" % (drawn.BUCKET, job.data),
+                            job.data, "-o", "ro"]
             if job.saves:
                 options += ["--ufs", "s3://%s/%s" % (drawn.BUCKET, job.out),
                             job.out]
@@ -155,19 +158,23 @@ class Runs:
                 "MiB fetched": sum(after[k][1] - before[k][1]
                                    for k in after) / MIB,
                 "CPU s": sum(meter.cpu.values()) + own.pop("system"),
-                "peak MiB": meter.peak / MIB, **own, "seconds": seconds}
+                "peak MiB": meter.peak / MIB, **own,
+                "seconds": seconds - job.pause}
 
     def check_saves(self, *jobs):
         wanted = {}
         for job in jobs:
-            wanted = {name: size for name, size in (wanted | job.saves).items()
-                      if name not in job.removes}
+            wanted |= {name: (name + job.salt, size)
+                       for name, size in job.saves.items()}
+            for name in job.removes:
+                del wanted[name]
         stored = {n for n in self.bucket.names("out") if not n.endswith("/")}
-        if stored != wanted.keys():
-            raise Problem("the bucket has the wrong saves: %s" % sorted(stored))
-        for name, size in wanted.items():
+        if wrong := sorted(stored ^ wanted.keys()):
+            raise Problem("%d saves are missing or surplus in the bucket: %s" %
+                          (len(wrong), " ".join(wrong[:10])))
+        for name, saved in wanted.items():
             if self.bucket.request("GET", name).read() != b"".join(
-                    drawn.contents(name, size)):
+                    drawn.contents(*saved)):
                 raise Problem("the bucket has wrong bytes in " + name)
 
     @contextlib.contextmanager
@@ -180,19 +187,32 @@ class Runs:
             for name in list(self.bucket.names("out")):
                 self.bucket.remove(name)
 
+    def store_earlier(self, job, program):
+        """Runs and returns the job that stores the files to be overwritten."""
+        earlier = types.SimpleNamespace(**vars(job) | {
+            "saves": job.stored, "stored": {}, "salt": drawn.EARLIER,
+            "saving": "results", "pause": 0})
+        with self.world.relay.behaving(s3_model.INSTANT):
+            self.run(earlier, program, {})
+        self.check_saves(earlier)
+        if job.earlier == "other-cache":
+            remove(self.top / "cache")
+        return earlier
+
     def costs(self, job, program, variables):
         """Raises Problem if the job fails, or if a byte is wrong."""
         with self.fresh_node():
             self.account.give(self.top)
+            earlier = [self.store_earlier(job, program)] if job.stored else []
             if job.cache in ("warm", "on-disk"):
                 with self.world.relay.behaving(s3_model.INSTANT):
                     self.run(job, program, {}, reading="all", piece=MIB,
-                             readers=4, epochs=1, saves={}, removes=[])
+                             readers=4, epochs=1, saves={}, removes=[], pause=0)
             if job.cache == "on-disk":
                 drop_pages_below(self.top / "cache")
             with self.world.relay.behaving(STORAGES[job.storage]):
                 found = self.run(job, program, variables)
-            self.check_saves(job)
+            self.check_saves(*earlier, job)
             return found
 
     def sequence_costs(self, sequence, program, variables):

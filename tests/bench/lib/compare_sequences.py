@@ -8,7 +8,7 @@ import math
 import random
 import types
 
-from compare_jobs import MIB, SAVES, SIZES
+from compare_jobs import GENERAL, MIB, SAVES, SIZES
 
 Job = Sequence = types.SimpleNamespace
 EVERY = 5  # One seed in so many also draws a sequence.
@@ -52,7 +52,7 @@ def draw_data_set(rng: random.Random, prefix: str, sizes: str,
 
 def draw_job(rng: random.Random, sequence: Sequence, number: int,
              data_sets: dict[str, dict[str, int]], scale: float) -> Job:
-    job = Job(**choose(rng, JOB_CHOICES), storage=sequence.storage,
+    job = Job(**GENERAL, **choose(rng, JOB_CHOICES), storage=sequence.storage,
               account=rng.randrange(sequence.accounts),
               data=rng.choice(list(data_sets)),
               cache_size=rng.choice(sequence.cache_sizes),

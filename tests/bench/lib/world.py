@@ -79,7 +79,7 @@ SIZES = {name: {n: of[i] for n, of in {
     # hosts that read one file at the same moment
     "broadcast_hosts": (16, 16, 3), "broadcast_mb": (32, 16, 1),
     # for `compare`: its jobs, a factor for their data, and the other binaries
-    "seeds": (range(1001, 1151), range(1001, 1021), range(1, 4)),
+    "seeds": (range(2001, 2151), range(2001, 2021), range(1, 4)),
     "drawn_scale": (1, 1, 1 / 16), "against": ((), (), ()),
     "heuristics": (False, False, False), "resume": (False, False, False),
     # deaths of a master that leads

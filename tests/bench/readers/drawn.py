@@ -3,9 +3,9 @@
     drawn.py JOB.json
 
 It reads from one folder and saves to another, or uses the same prefixes of the
-bucket through $AWS_ENDPOINT_URL_S3.  It compares every byte that it reads, and
-prints JSON: its longest call of each kind, its system time, and the time until
-the end of its listing and of its first epoch.
+bucket through $AWS_ENDPOINT_URL_S3.  It verifies every byte that it reads and
+the answer to every probe.  It prints JSON: its longest call of each kind, its
+system time, and the time until the end of its listing and of its first epoch.
 """
 
 import concurrent.futures
@@ -29,6 +29,7 @@ KIB, MIB = 1 << 10, 1 << 20
 # period is a prime, so that a block at a wrong offset differs.
 PERIOD = 1048583
 PATTERN = random.Random(0).randbytes(PERIOD) * 2
+EARLIER = " earlier"  # The salt of the files that a job finds and overwrites.
 # One figure for all kinds would hide a slow open behind a slower save.
 waits = {kind: [0.0] for kind in ("lookup", "open", "read", "save")}
 
@@ -51,10 +52,16 @@ def check(name, offset, length, got):
 
 def timed(kind, call, *arguments):
     began = time.monotonic()
-    result = call(*arguments)
-    if (seconds := time.monotonic() - began) > waits[kind][-1]:
-        waits[kind].append(seconds)
-    return result
+    try:
+        return call(*arguments)
+    finally:  # A probe for a missing name counts too.
+        if (seconds := time.monotonic() - began) > waits[kind][-1]:
+            waits[kind].append(seconds)
+
+
+def in_parallel(threads, call, items):
+    with concurrent.futures.ThreadPoolExecutor(threads) as pool:
+        list(pool.map(call, items))
 
 
 def consume(read, name, offset, length, piece):
@@ -95,7 +102,7 @@ class Folder:
             yield from (step[0] + "/" + name for name in step[2])
 
     @staticmethod
-    def read(job, name, wanted):
+    def read(job, name, wanted, salt=""):
         with contextlib.ExitStack() as stack:
             f = stack.enter_context(timed("open", open, name, "rb"))
             if job.access == "mmap":
@@ -103,7 +110,7 @@ class Folder:
                     mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ))
             for offset, length in wanted:
                 f.seek(offset)
-                consume(f.read, name, offset, length, job.piece)
+                consume(f.read, name + salt, offset, length, job.piece)
 
     @staticmethod
     def save(name, pieces, _size, mode="wb"):
@@ -111,6 +118,10 @@ class Folder:
         with timed("save", open, name, mode) as f:
             for piece in pieces:
                 timed("save", f.write, piece)
+            if mode == "xb":  # as tar does
+                timed("save", f.flush)
+                timed("save", os.utime, f.fileno(), (1e9, 1e9))
+                timed("save", os.chmod, f.fileno(), 0o640)
             timed("save", f.close)
 
 
@@ -133,7 +144,8 @@ class Bucket(threading.local):
             if response.status != 503:
                 break
             time.sleep(random.uniform(0, 0.05 * (attempt + 1)))
-        raise OSError("%s %s: %d %s" % (method, target, response.status, text))
+        error = FileNotFoundError if response.status == 404 else OSError
+        raise error("%s %s: %d %s" % (method, target, response.status, text))
 
     def stat(self, name):
         with self.request("HEAD", name) as response:
@@ -152,12 +164,12 @@ class Bucket(threading.local):
                 return
             query["continuation-token"] = token[1]
 
-    def read(self, job, name, wanted):
+    def read(self, job, name, wanted, salt=""):
         for offset, length in wanted:
             headers = {} if job.reading in ("all", "header") else {
                 "Range": "bytes=%d-%d" % (offset, offset + length - 1)}
             response = timed("open", self.request, "GET", name, None, headers)
-            consume(response.read, name, offset, length, job.piece)
+            consume(response.read, name + salt, offset, length, job.piece)
             if not response.isclosed():
                 self.connection.close()
 
@@ -167,15 +179,21 @@ class Bucket(threading.local):
 
 
 def save_all(job, files):
-    for name, size in job.saves.items():
+    def save(name):
+        size = job.saves[name]
+        pieces = contents(name + job.salt, size, job.piece)
         if job.saving == "log":
             for line in contents(name, size, 100):
                 files.save(name, [line], len(line), "ab")
         elif job.saving == "renamed":
-            files.save(name + ".tmp", contents(name, size, job.piece), size)
+            files.save(name + ".tmp", pieces, size)
             timed("save", files.rename, name + ".tmp", name)
+        elif job.saving == "extracted":
+            files.save(name, pieces, size, "xb")
         else:
-            files.save(name, contents(name, size, job.piece), size)
+            files.save(name, pieces, size)
+
+    in_parallel(job.writers, save, job.saves)
     for name in job.removes:
         timed("save", files.remove, name)
 
@@ -193,18 +211,60 @@ def leave_memory(names):
                 os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+def check_size(files, name, size):
+    if timed("lookup", files.stat, name) != size:
+        raise ValueError("wrong size of " + name)
+
+
+def check_listing(files, prefix, names):
+    if sorted(files.names(prefix)) != sorted(names):
+        raise ValueError("wrong names in the listing")
+
+
+def read_caption(job, files, name):
+    size, exists = job.captions.get(name, 0), False
+    with contextlib.suppress(FileNotFoundError):
+        if job.probe == "stat":
+            timed("lookup", files.stat, name)
+        else:
+            files.read(job, name, [(0, size)])
+        exists = True
+    if exists != (name in job.captions):
+        raise ValueError("wrong answer for %s: exists=%s" % (name, exists))
+    if exists and job.probe == "stat":
+        files.read(job, name, [(0, size)])
+
+
+def look_at_stored(job, files):
+    def look(name):
+        if job.look == "stat":
+            check_size(files, name, job.stored[name])
+        else:
+            files.read(job, name, [(0, job.stored[name])], EARLIER)
+
+    if job.look == "listing":
+        check_listing(files, job.out, job.stored)
+    else:
+        in_parallel(16, look, job.stored)
+
+
 def read_epoch(job, files, epoch):
     def read(name):
         size = job.reads[name]
-        if job.finding == "stat" and timed("lookup", files.stat, name) != size:
-            raise ValueError("wrong size of " + name)
+        if job.finding == "stat":
+            check_size(files, name, size)
         files.read(job, name, ranges(job, name, size, epoch))
+        if job.probe:
+            read_caption(job, files, name + ".caption")
 
-    names = sorted(job.reads)
+    def read_batch(first):
+        for name in names[first:first + job.batch]:
+            read(name)
+
+    names = list(job.reads) if job.order == "numbered" else sorted(job.reads)
     if job.order == "shuffled":
         random.Random(epoch).shuffle(names)
-    with concurrent.futures.ThreadPoolExecutor(job.readers) as pool:
-        list(pool.map(read, names))
+    in_parallel(job.readers, read_batch, range(0, len(names), job.batch))
 
 
 def main(path):
@@ -213,10 +273,13 @@ def main(path):
     files = Bucket(os.environ["AWS_ENDPOINT_URL_S3"]) \
         if job.access == "--s3" else Folder
     began = time.monotonic()
-    if job.finding == "listing" and \
-            sorted(files.names(job.data)) != sorted([*job.reads, *job.others]):
-        raise ValueError("wrong names in the listing")
+    if job.finding == "listing":
+        check_listing(files, job.data, job.reads | job.others | job.captions)
+    if job.stored:
+        look_at_stored(job, files)
     ends = [time.monotonic() - began]
+    time.sleep(job.pause)
+    began += job.pause
     if job.reading == "indexed":  # It finds the records by reading everything.
         job.reading = "all"
         read_epoch(job, files, -1)

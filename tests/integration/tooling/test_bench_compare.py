@@ -1,9 +1,12 @@
 """The benchmark `compare` finds higher costs and wrong bytes, and no noise."""
 
+import collections
 import json
 import os
+import re
 import shutil
 import subprocess
+import zlib
 
 import pytest
 
@@ -27,6 +30,40 @@ def test_only_high_seeds_have_uneven_storages():
         jobs.STORAGES.keys()
     job = jobs.draw(123)  # Commit messages describe it.
     assert (job.shape, job.readers, job.storage) == ("samples", 128, "far")
+
+
+def test_low_seeds_keep_their_jobs():
+    drawn = [(jobs.describe(job), job.reads, job.others, job.saves, job.records)
+             for job in map(jobs.draw, (*range(1, 21), *range(1980, 2000)))]
+    assert zlib.crc32(repr(drawn).encode()) == 1372227106
+
+
+@pytest.fixture(scope="module")
+def by_kind():
+    found = collections.defaultdict(list)
+    for job in map(jobs.draw, range(2001, 2151)):
+        found[job.kind].append(job)
+    return found
+
+
+@pytest.mark.parametrize("kind", jobs.KINDS)
+def test_the_seeds_of_a_release_vary_each_kind(by_kind, kind):
+    assert len(by_kind[kind]) == 25
+    for name, values in jobs.KINDS[kind].items():
+        missing = set(values) - {getattr(job, name) for job in by_kind[kind]}
+        assert len(missing) <= (2 if name == "storage" else 0), name
+
+
+def test_a_job_in_order_reads_every_nth_file_by_name_or_number(by_kind):
+    def numbers(name):
+        return [int(digits) for digits in re.findall(r"\d+", name)]
+
+    for job in by_kind["in-order"]:
+        names = sorted(job.reads | job.others,
+                       key=numbers if job.order == "numbered" else None)
+        assert list(job.reads) == names[::job.every][:len(job.reads)]
+    assert any(list(job.reads) != sorted(job.reads)
+               for job in by_kind["in-order"])
 
 
 def test_the_sequences_of_a_release_have_every_choice():
@@ -79,7 +116,7 @@ def compare_seed(workdir, tmp_path):
 def compare(compare_seed):
     """Compares a single job that has the wanted properties."""
     def run(script, *options, **wanted):
-        wanted["storage"] = "near"
+        wanted = {"kind": "general", "storage": "near", **wanted}
         seed = next(n for n in range(10000) if n % sequences.EVERY and
                     vars(jobs.draw(n, 0.001)).items() >= wanted.items())
         return compare_seed(seed, script, *options)
@@ -144,6 +181,15 @@ def test_a_heuristic_that_acts_is_turned_off(compare):
     assert "without: sweep" not in requests
 
 
+def failure(compare, tmp_path, script, **wanted):
+    """Returns why the benchmark has failed."""
+    with pytest.raises(subprocess.CalledProcessError):
+        compare(script, **wanted)
+    result = json.loads((tmp_path / "compare.json").read_text())
+    why, = result["skipped"].values()
+    return why
+
+
 DAMAGE = """/usr/bin/python3 -c '
 import json, os, urllib.request as u
 url = "%%s/drawn/%%s" %% (os.environ["AWS_ENDPOINT_URL"],
@@ -157,8 +203,58 @@ u.urlopen(u.Request(url, bytes(data), method="PUT"))'"""
                                     'run "$@"; ' + DAMAGE % "saves"],
                          ids=["read", "saved"])
 def test_one_wrong_bit_fails_the_benchmark(compare, tmp_path, script):
-    with pytest.raises(subprocess.CalledProcessError):
-        compare(script, cache="cold", reading="all", saving="checkpoint")
-    result = json.loads((tmp_path / "compare.json").read_text())
-    why, = result["skipped"].values()
-    assert "wrong bytes in" in why
+    assert "wrong bytes in" in failure(compare, tmp_path, script, cache="cold",
+                                       reading="all", saving="checkpoint")
+
+
+def storing(name):
+    """A command that stores one byte, unless it runs with the earlier job.
+    Takes an expression for the object's name."""
+    return """/usr/bin/python3 -c '
+import json, os, urllib.request as u
+job = json.load(open("job.json"))
+if not job["salt"]:
+    url = os.environ["AWS_ENDPOINT_URL"] + "/drawn/" + %s
+    u.urlopen(u.Request(url, b"x", method="PUT"))'""" % name
+
+
+@pytest.mark.parametrize("access", ["read", "--s3"])
+@pytest.mark.parametrize("kind", jobs.KINDS)
+def test_each_kind_of_job_succeeds(compare, kind, access):
+    result = compare('run "$@"', "--rounds=1", kind=kind, access=access,
+                     pause=0)
+    assert len(result["rows"]) == 2 and not result["skipped"]
+
+
+def test_a_pause_is_taken_but_not_counted(compare):
+    result = compare('run "$@"', "--rounds=1", kind="overwriting", pause=6)
+    counted = sum(row["seconds"] for row in result["rows"])
+    assert result["duration_s"] - counted > 2 * 6
+
+
+@pytest.mark.parametrize("access", ["read", "--s3"])
+def test_a_wrong_answer_to_a_probe_fails_the_benchmark(compare, tmp_path,
+                                                       access):
+    script = storing('min(job["reads"]) + ".caption"') + '; run "$@"'
+    assert "wrong answer for" in failure(
+        compare, tmp_path, script, kind="probing", access=access, probe="stat",
+        captioned=0, finding="manifest", cache="cold", pause=0)
+
+
+@pytest.mark.parametrize("kind, name, why", [
+    ("extracting", 'max(job["saves"])', "wrong bytes in"),
+    ("overwriting", 'max(job["saves"]) + ".conflict-1"', ".conflict-1"),
+    ("overwriting", 'min(job["stored"].keys() - job["saves"])',
+     "wrong bytes in")], ids=["saved", "surplus", "untouched"])
+def test_a_wrong_object_fails_the_benchmark(compare, tmp_path, kind, name, why):
+    assert why in failure(compare, tmp_path, 'run "$@" && ' + storing(name),
+                          kind=kind, pause=0,
+                          every=2 if kind == "overwriting" else 1)
+
+
+def test_a_lost_overwrite_of_the_same_size_fails_the_benchmark(compare,
+                                                               tmp_path):
+    script = """sed -i '/"salt": ""/s/"saves":/"saves": {}, "lost":/' job.json
+    run "$@" """
+    assert "wrong bytes in" in failure(compare, tmp_path, script, pause=0,
+                                       kind="overwriting", resized=False)
