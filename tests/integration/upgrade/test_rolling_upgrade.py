@@ -1,5 +1,5 @@
 """A cluster of the previous release is upgraded host by host and rolled back,
-as upgrading.md describes.  The long test then upgrades it again and finalizes.
+as upgrading.md describes.  The long tests then upgrade it again and finalize.
 
 Jobs read and save on every mountpoint throughout (rolling_job.py).  None of
 their calls may fail, and the bucket must end up with exactly their saves.
@@ -7,7 +7,7 @@ While the releases are mixed, leaders are killed during a load.
 
 A seed chooses the order of the hosts and the moments of the kills.  With every
 third seed, one job waits for its uploads.  ROLLING_SEEDS, such as 7 or 1-30,
-chooses the seeds of the long test.
+chooses the seeds of the long tests.
 """
 
 import concurrent.futures
@@ -44,6 +44,8 @@ CONFIG = {  # by roles, in the order of an upgrade
 # It keeps requests to the storage in flight when a process ends.
 LATENCY = {"fault": "latency", "kind": "any", "ms": 20}
 LOADED_FILES = 12
+PROGRAM_0_8 = os.environ.get("ACACHED_0_8")
+THEIRS = b"another program's object"
 
 
 def seeds(default):
@@ -60,7 +62,7 @@ class Node(Machine):
 
     def __init__(self, host, top, program, roles):
         super().__init__(host, top, program, "umount opt/bin/acached")
-        self.roles, self.write_type = roles, "async_through"
+        self.roles, self.options = roles, "writable"
         self.install(program)
         self.write("/etc/acached/acached.conf",
                    "master.addresses: %s\n%s" % (MASTERS, CONFIG[roles]))
@@ -81,8 +83,7 @@ class Node(Machine):
     def start(self, *more, roles=None):
         roles = roles or self.roles
         if "fuse" in roles:
-            more += ("-o", "writable,write_type=" + self.write_type,
-                     "/mnt/data")
+            more += ("-o", self.options, "/mnt/data")
         self.run("--role=" + roles, "--background", *more)
 
     def ask(self, *words):
@@ -161,7 +162,7 @@ class Site:
         token = first.sh("acached admin token create --role worker --name "
                          "training 2>/dev/null").stdout
         if self.seed % 3 == 1:
-            self.rng.choice(self.clients).write_type = "cache_through"
+            self.rng.choice(self.clients).options += ",write_type=cache_through"
         for node in self.clients:
             node.write(TOKEN, token)
             for roles in self.rng.choice(([node.roles], node.roles.split(","))):
@@ -171,18 +172,21 @@ class Site:
         self.upload(rolling_job.WARM + rolling_job.COLD)
         first.write("/run/secrets/s3", "aws.accessKeyId=%s\naws.secretKey=%s\n"
                     % self.storage.add_key())
-        for name, *more in ["data"], ["out", "--writable"]:
-            first.run("fs", "mount", "/" + name,
-                      "s3://%s/%s" % (self.storage.name, name), *more,
-                      "--option-file=/run/secrets/s3",
-                      "--option=s3.path-style=true",
-                      "--option=s3.endpoint=" + self.storage.proxy.endpoint)
+        self.mount("data")
+        self.mount("out", "--writable")
         first.run("fs", "load", "/data/warm")
         self.storage.proxy.reset()
         self.storage.proxy.inject(LATENCY)
         self.jobs = [Job(node, self.seed, self.clients)
                      for node in self.clients]
         self.check()
+
+    def mount(self, name, *more):
+        self.masters[0].run(
+            "fs", "mount", "/" + name, "s3://%s/%s" % (self.storage.name, name),
+            *more, "--option-file=/run/secrets/s3",
+            "--option=s3.path-style=true",
+            "--option=s3.endpoint=" + self.storage.proxy.endpoint)
 
     def upload(self, keys):
         for key in keys:
@@ -351,6 +355,68 @@ class Site:
         assert self.fetched_again < len(rolling_job.WARM)
 
 
+class Unpersisted:
+    """Files in a mount of their own, which only the worker of `node` holds.
+    Another program then writes those whose uploads have a condition."""
+
+    def __init__(self, site, node, name):
+        self.site, self.node, self.name = site, node, name
+        self.files, self.objects = {}, {}
+        site.upload(name + "/" + file
+                    for file in ("appended", "contested", "replaced"))
+        site.mount(name, "--writable", "--write-type=must_cache")
+        is_finalized = site.rollback_to() is None
+        self.write("new", "wb", contested=False)
+        self.write("appended", "ab", contested=False)
+        self.write("exclusive", "xb", contested=True)
+        self.write("contested", "ab", contested=True)
+        for file in "large", "replaced":  # Format 12 implies a condition.
+            self.write(file, "wb", contested=is_finalized)
+        self.assert_only_on_node()
+
+    def write(self, file, mode, contested):
+        key = self.name + "/" + file
+        data = rolling_job.content(key)[::-1]
+        with open(self.node.path("/mnt/data/" + key), mode) as f:
+            f.write(data)
+        if mode == "ab":
+            data = rolling_job.content(key) + data
+        self.files[key] = data
+        self.objects[key + ".conflict" * contested] = data
+        if contested:
+            self.site.storage.put(key, THEIRS)
+            self.objects[key] = THEIRS
+
+    def stored(self):
+        storage = self.site.storage
+        return {re.sub(r"(?<=\.conflict)-.*", "", key): storage.get(key)
+                for key in storage.keys(self.name + "/")}
+
+    def assert_only_on_node(self):
+        ask = self.site.masters[0].ask
+        worker, = (w["id"] for w in ask("admin", "report")["workers"]
+                   if w["host"] == self.node.name)
+        stored = self.stored().values()
+        for key, data in self.files.items():
+            stat = ask("fs", "stat", "/" + key)
+            assert (stat["persistence"], stat["holders"], data in stored) == (
+                "NOT_PERSISTED", [worker], False), key
+
+    def persist(self):
+        self.site.say("persist", self.name, "from", self.node)
+        self.assert_only_on_node()
+        reader = self.site.clients[-1]
+        assert not [key for key, data in self.files.items() if data !=
+                    rolling_job.read(reader.path("/mnt/data/" + key))]
+        self.site.masters[0].run("fs", "persist", "/" + self.name)
+        self.assert_stored()
+
+    def assert_stored(self):
+        stored = self.stored()
+        assert not [key for key in stored | self.objects
+                    if stored.get(key) != self.objects.get(key)]
+
+
 @pytest.fixture
 def old():
     found, why = released.program(released.PREVIOUS)
@@ -404,3 +470,54 @@ def test_leaders_are_killed_in_every_round(site, old, program):
     site.roll(site.upgrade_order(), program)
     site.finalize()
     site.finish()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+@pytest.mark.failover
+@pytest.mark.parametrize("workers", [2])
+@pytest.mark.parametrize("seed", seeds("1"))
+def test_a_worker_of_0_8_keeps_its_unpersisted_files(site, old, program):
+    """0.8.0 has created the cluster, and 0.9.0 has never finalized it.  One
+    host stays on 0.8.0 until the upgrade to this release is finalized."""
+    for node in site.nodes:
+        node.install(PROGRAM_0_8)
+    for node in site.masters:
+        node.sh("echo 'replication.durable: 1' >>/etc/acached/acached.conf")
+    site.start()
+    # A mountpoint's write type would override that of a mount.
+    last = next(node for node in site.clients if node.options == "writable")
+    order = [node for node in site.upgrade_order() if node is not last]
+    site.roll(order, old, kills=False)
+    assert (last.version, site.rollback_to()) == ("0.8.0", "0.8.0")
+    migrated, rolled_back, finalized, upgraded = saves = [
+        Unpersisted(site, last, name)
+        for name in ("migrated", "rolled-back", "finalized", "upgraded")]
+
+    site.roll(order, program)
+    assert site.rollback_to() == version_of(old)
+    migrated.persist()
+    site.roll(order[::-1], old)
+    rolled_back.persist()
+
+    site.roll(order, program, kills=False)
+    site.finalize()
+    implied = Unpersisted(site, last, "implied")
+    site.kill_leader(site.rng.choice(site.masters))
+    finalized.persist()
+    implied.persist()
+
+    last.install(program)
+    refused = last.run("restart", check=False)
+    assert refused.returncode and "upgrade to 0.9.0 first" in refused.stdout
+    last.version = "0.8.0"  # Its processes go on.
+    site.hand_over(last, old)
+    site.hand_over(last, program)
+    upgraded.persist()
+    site.finish()
+    for save in *saves, implied:
+        save.assert_stored()
+
+
+# Without the binary the test is not collected, since a skip fails --strict.
+test_a_worker_of_0_8_keeps_its_unpersisted_files.__test__ = bool(PROGRAM_0_8)
