@@ -60,6 +60,7 @@ struct http_slot_wait {
 	unsigned overtaken; /* by so many requests */
 	bool by_name, granted;
 	bool awaited; /* A program waited for this read when it got its slot. */
+	bool excess;  /* It got its slot beyond the adaptive limit. */
 	bool paced;   /* The storage was throttling when it got its slot. */
 };
 

@@ -43,6 +43,7 @@ struct http_slots {
 	unsigned taken;
 	unsigned awaited;     /* of those, by requests with slot.awaited */
 	uint64_t search_ms;   /* Until then, the queue is not searched again. */
+	bool excess_failed;   /* in the request that ended last */
 	uint64_t max_sockets; /* of the process, for the limit to grow */
 	unsigned first;       /* limit until the host name is resolved */
 	bool answered; /* a response has arrived, so the name is resolved */
@@ -151,14 +152,9 @@ void http_slots_leave(struct http_slots_user *u)
 
 /* ---- the queue ---- */
 
-static bool is_awaited(const struct http_req *r)
-{
-	return r->awaited ? *r->awaited : !r->background;
-}
-
 static bool is_awaited_read(const struct http_req *r)
 {
-	return !r->upload && is_awaited(r);
+	return r->awaited && *r->awaited;
 }
 
 /* Returns whether `r` goes before the queued request, and counts that. */
@@ -166,7 +162,7 @@ static bool queue_overtake(const struct http_req *r, struct http_req *queued)
 {
 	if (r->urgent || queued->urgent)
 		return !queued->urgent;
-	if (r->awaited && *r->awaited &&
+	if (is_awaited_read(r) &&
 	    (queued->upload || (queued->awaited && !*queued->awaited)))
 		return queued->slot.overtaken++ < BACKGROUND_OVERTAKEN_MAX;
 	if (r->background == queued->background)
@@ -247,7 +243,7 @@ static void on_paced(struct timer *t)
  * that are always refused cannot take all turns. */
 static unsigned paced_rank(const struct http_slots *s, const struct http_req *r)
 {
-	const bool awaited = is_awaited(r);
+	const bool awaited = r->awaited ? *r->awaited : !r->background;
 
 	if (r->suspect && s->turn % 2 == 0)
 		return awaited && s->turn % UNAWAITED_EVERY ? 2 : 4;
@@ -307,7 +303,7 @@ static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 	uint64_t delay_ms;
 
 	while (!list_empty(&s->queue) &&
-	       s->taken < (s->awaited ? limit : bound)) {
+	       s->taken < (s->awaited || s->excess_failed ? limit : bound)) {
 		delay_ms = pace_delay_ms(&s->pace, s->now_ms);
 		if (delay_ms) {
 			grant_later(caller, delay_ms);
@@ -328,6 +324,7 @@ static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 		pace_note_sent(&s->pace, s->now_ms);
 		r->slot.paced = s->pace.rate > 0;
 		u = r->slot.user;
+		r->slot.excess = s->taken >= limit;
 		s->taken++;
 		r->slot.granted = true;
 		r->slot.awaited = is_awaited_read(r);
@@ -442,6 +439,8 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 	mutex_lock(&s->mutex);
 	s->taken--;
 	s->awaited -= r->slot.awaited;
+	s->excess_failed = r->slot.excess && (o->for_pace == PACE_REFUSED ||
+					      o->for_pace == PACE_FAILED);
 	s->answered |= o->answered;
 	if (s->now_ms < now_ms)
 		s->now_ms = now_ms;

@@ -10,7 +10,8 @@
  *
  * Read-ahead, loads and uploads may take all slots, and then stall.  If only
  * they are in flight, one read that a program waits for may exceed the adaptive
- * limit, though not its maximum.
+ * limit, though not its maximum.  If that read fails, the server may be full,
+ * so the limit holds until another request ends.
  *
  * While the storage throttles, pace.h spaces the requests.  The oldest request
  * that a program waits for then goes first, as it does if connections are

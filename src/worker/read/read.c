@@ -563,7 +563,8 @@ static bool reader_fetch(struct read_call *r)
 	const uint64_t at = r->offset + r->done;
 	const bool is_advised = r->ahead.advice.run && r->method != BY_REFETCH;
 	const struct fetch_options o = { .instead_of = r->instead_of,
-					 .awaited = !r->fetched.unawaited };
+					 .awaited = r->kind == READ_DEMAND &&
+						    !r->fetched.unawaited };
 	uint64_t end = r->offset + r->len;
 
 	if (is_advised ? readahead_first_missing(r->file, at, end) >= end

@@ -109,7 +109,7 @@ static void on_done(struct http_req *r, int rv)
 static void submit(struct get *g)
 {
 	g->http.method = g->http.method ? g->http.method : "GET";
-	g->http.url = f.url;
+	g->http.url = g->http.url ? g->http.url : f.url;
 	g->http.headers = no_headers;
 	g->http.on_field = on_field;
 	g->http.on_body = on_body;
@@ -391,9 +391,31 @@ static void a_stalled_guess_holds_up_no_reader(void **state ATTR_UNUSED)
 	loop_uv_run(f.loop);
 }
 
+/* Its retries would otherwise use up its attempts while the server is full. */
+static void a_refused_reader_waits_for_a_slot(void **state ATTR_UNUSED)
+{
+	static const _Atomic bool yes = true;
+	struct get busy = { 0 }, reader = { .http.awaited = &yes };
+	struct get retry = reader;
+
+	stall_the_only_slot(&busy);
+	reader.http.url = "http://127.0.0.1:1/";
+	submit(&reader);
+	for (int i = 0; i < 5000 && !reader.calls; i++)
+		pass(1);
+	assert_true(reader.calls && reader.http.retry);
+	submit(&retry);
+	assert_null(retry.http.handle);
+	http_fake_answer(f.server, OK, false);
+	http_fake_answer(f.server, OK, false);
+	loop_uv_run(f.loop);
+	assert_int_equal(retry.rv, 0);
+}
+
 static void readers_keep_to_a_lowered_limit(void **state ATTR_UNUSED)
 {
-	struct get stalled = { 0 }, reader = { 0 };
+	static const _Atomic bool yes = true;
+	struct get stalled = { .http.awaited = &yes }, reader = stalled;
 
 	stall_the_only_slot(&stalled);
 	submit(&reader);
@@ -768,6 +790,7 @@ TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(background_requests_wait_behind_others),
 	  TEST_WITH(read_ahead_waits_behind_awaited_reads),
 	  TEST_WITH(a_stalled_guess_holds_up_no_reader),
+	  TEST_WITH(a_refused_reader_waits_for_a_slot),
 	  TEST_WITH(readers_keep_to_a_lowered_limit),
 	  TEST_WITH(a_background_request_is_not_starved),
 	  TEST_WITH(a_name_is_resolved_by_few_requests),
