@@ -211,7 +211,8 @@ def test_a_throttling_server_refuses_few_requests(s3, run, script):
 def test_several_mounts_do_not_use_up_the_descriptors(s3, run):
     s3.slow = ("put",)
     names = ["m%d" % i for i in range(4)]
-    run("; ".join(write(name + "/e") for name in names), *(
+    # In turn, one mount could be uploaded before the next is written.
+    run("".join("(%s) & " % write(name + "/e") for name in names) + "wait", *(
         word for name in names
         for word in ("--ufs", "s3://bucket/" + name, name, "-o", "writable")))
     for name in names:
