@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import math
 import socket
 import struct
 
@@ -134,7 +135,7 @@ class Server(asyncio.Protocol):
             self.left = 0
         elif length is not None:
             self.left = int(length)
-        elif (header(head, b"transfer-encoding") or b"").lower() == b"chunked":
+        elif is_chunked(head):
             self.chunks = Chunks()
         else:
             self.left = -1
@@ -166,6 +167,10 @@ class Server(asyncio.Protocol):
     def ended(self):
         self.waiting = False
         self.client.on_response_end()
+
+
+def is_chunked(head):
+    return (header(head, b"transfer-encoding") or b"").lower() == b"chunked"
 
 
 class Chunks:
@@ -216,7 +221,8 @@ class Client(asyncio.Protocol):
         self.server = None
         self.connecting = False
         self.buffer = b""
-        self.body_left = 0  # of the request
+        self.body_left = 0  # of the request; infinite while `chunks` go on
+        self.chunks = None
         self.busy = False
         self.lingering = False  # discards input until the client closes
         self.kind = "other"
@@ -250,12 +256,22 @@ class Client(asyncio.Protocol):
         if self.lingering:
             return
         if self.body_left and not self.kept:
-            n = min(self.body_left, len(data))
-            self.body_left -= n
+            n = self.take_body(data)
             self.forward(data[:n])
             data = data[n:]
         self.buffer += data
         self.next_request()
+
+    def take_body(self, data):
+        """Returns how many bytes of `data` belong to the request's body."""
+        if not self.chunks:
+            n = min(self.body_left, len(data))
+            self.body_left -= n
+            return n
+        n, has_ended = self.chunks.feed(data)
+        if has_ended:
+            self.chunks, self.body_left = None, 0
+        return n
 
     def next_request(self):
         if self.busy or self.body_left or not self.buffer:
@@ -268,7 +284,8 @@ class Client(asyncio.Protocol):
         self.method = method
         self.kind, path = self.state.kind_of(method, target, head)
         length = header(head, b"content-length") if method != b"GET" else None
-        self.body_left = int(length or 0)
+        self.chunks = Chunks() if is_chunked(head) else None
+        self.body_left = math.inf if self.chunks else int(length or 0)
         self.busy = True
         self.state.requests[self.kind] += 1
         self.state.sources[self.source] += 1
@@ -307,6 +324,8 @@ class Client(asyncio.Protocol):
 
     def has_arrived(self):
         """Whether the client has sent all of the stalled request."""
+        if self.chunks:
+            return Chunks().feed(self.buffer)[1]
         return len(self.buffer) >= self.body_left
 
     def release(self):
@@ -352,8 +371,7 @@ class Client(asyncio.Protocol):
             self.next_request()
 
     def start(self, head):
-        n = min(self.body_left, len(self.buffer))
-        self.body_left -= n
+        n = self.take_body(self.buffer)
         data, self.buffer = head + self.buffer[:n], self.buffer[n:]
         self.forward(data)
         if self.server:
