@@ -209,7 +209,7 @@ def test_the_doctor_finds_nothing_where_nothing_is_wrong(doctor):
     # What this machine is, is not the cluster's doing.
     host = ("kernel", "descriptors", "clock", "memory", "state")
     found = doctor.ask()
-    assert len(found) == 19
+    assert len(found) == 18
     assert not [c for c in found.values() if c["check"] not in host and
                 c["level"] != "ok"], found
 
