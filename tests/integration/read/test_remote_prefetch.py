@@ -164,7 +164,9 @@ def test_readers_wait_for_a_file_that_is_on_its_way(cluster, workdir):
 
 def test_without_a_list_one_call_opens_checks_and_reads(
         cluster: acached.Cluster, workdir: str) -> None:
-    remote = Remote(cluster, workdir, [1000] * 4 + [MIB, 2 * MIB, 6 * MIB])
+    # Read-ahead would cache the last files before they are replaced.
+    remote = Remote(cluster, workdir, [1000] * 4 + [MIB, 2 * MIB, 6 * MIB],
+                    mount=["--option=acached.preload=false"])
     for name in remote.names:
         os.stat(remote.node.at("data", name))
     written = os.stat(os.path.join(remote.top, remote.names[-1])).st_ctime
