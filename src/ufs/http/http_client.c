@@ -236,7 +236,7 @@ static enum pace_outcome outcome_for_pace(const struct http_req *r, int rv,
 		return PACE_FAILED;
 	/* Google accepts a chunk of an upload with 308. */
 	if (status / 100 == 2 || status == 404 || (status == 308 && r->upload))
-		return r->probe ? PACE_OTHER : PACE_SERVED;
+		return r->probe ? PACE_CHECKED : PACE_SERVED;
 	return PACE_OTHER;
 }
 

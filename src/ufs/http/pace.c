@@ -124,11 +124,11 @@ static void pace_end_round(struct pace *p)
 {
 	const struct pace_round r = p->round;
 	const unsigned refused = r.n[PACE_REFUSED];
-	const unsigned answers = r.n[PACE_SERVED] + refused;
+	const unsigned admitted = r.n[PACE_SERVED] + r.n[PACE_CHECKED];
+	const unsigned answers = admitted + refused;
 	const unsigned sent = answers + r.n[PACE_FAILED] + r.n[PACE_OTHER];
 	const double sent_rate = 1000.0 * sent / r.ms;
-	const double allowed =
-		pace_with_margin(sent_rate * r.n[PACE_SERVED] / answers);
+	const double allowed = pace_with_margin(sent_rate * admitted / answers);
 	const bool is_calm = refused * 100 <= answers;
 	/* Otherwise the rate shows the demand, and not the storage's limit. */
 	const bool is_at_limit = r.held || refused * 5 > answers;
@@ -136,7 +136,7 @@ static void pace_end_round(struct pace *p)
 	p->round = (struct pace_round){ 0 };
 	p->calm = is_calm ? MIN(p->calm + answers, CALM_ANSWERS) : 0;
 	p->calm_ms = is_calm ? p->calm_ms + r.ms : 0;
-	if (refused == answers && (!p->rate || p->unserved >= OUTAGE_FAILURES))
+	if (!r.n[PACE_SERVED] && (!p->rate || p->unserved >= OUTAGE_FAILURES))
 		return; /* That may be an outage. */
 	if (pace_is_useless(p)) {
 		p->rate = p->floor = p->best_rate = p->warnings = 0;
@@ -200,18 +200,19 @@ void pace_note_outcome(struct pace *p, uint64_t now_ms, uint64_t sent_ms,
 		    1000 / MIN_RATE);
 	p->round.n[o]++;
 	p->noted_ms = now_ms;
-	if (o == PACE_SERVED || o == PACE_REFUSED)
+	if (o == PACE_SERVED || o == PACE_CHECKED || o == PACE_REFUSED)
 		pace_weigh_answer(p, sent_ms, o == PACE_REFUSED);
 	if (o == PACE_REFUSED)
 		p->refused_ms = now_ms;
 	if (o == PACE_SERVED) {
 		p->served_ms = now_ms;
 		p->unserved = 0;
-	} else if (o != PACE_OTHER) {
+	} else if (o == PACE_REFUSED || o == PACE_FAILED) {
 		p->unserved++;
 	}
 	if (p->round.ms >= ROUND_MS &&
-	    (n[PACE_SERVED] + n[PACE_REFUSED] >= ROUND_ANSWERS ||
+	    (n[PACE_SERVED] + n[PACE_CHECKED] + n[PACE_REFUSED] >=
+		     ROUND_ANSWERS ||
 	     n[PACE_REFUSED] >= ROUND_REFUSALS))
 		pace_end_round(p);
 }

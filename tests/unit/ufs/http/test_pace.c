@@ -33,6 +33,8 @@ static struct fixture {
 	unsigned n_nodes, n_readers, seed, latency_ms;
 	double rate, tokens, burst_s;
 	unsigned broken_percent; /* refused at any rate */
+	bool has_checks; /* Each reader's requests are a HEAD and a PUT in turn.
+			  */
 	uint64_t filled_ms, begun;
 	unsigned served, refused, overtaken;
 } f;
@@ -88,10 +90,11 @@ static bool storage_serves(void)
 static void on_answer(struct timer *t)
 {
 	struct reader *r = container_of(t, struct reader, answer);
+	const bool is_check = f.has_checks && r->served % 2 == 0;
 	const bool served = !r->always_refused && storage_serves();
 	const struct http_outcome o = {
 		.what = served ? HTTP_ANSWERED : HTTP_THROTTLED,
-		.for_pace = served           ? PACE_SERVED
+		.for_pace = served ? (is_check ? PACE_CHECKED : PACE_SERVED)
 			    : r->req.suspect ? PACE_FAILED
 					     : PACE_REFUSED,
 		.suspect = r->req.suspect,
@@ -319,6 +322,31 @@ static void pacing_ends_with_throttling_or_an_outage(void **state ATTR_UNUSED)
 	stop();
 }
 
+static void checks_before_uploads_count_as_admitted(void **state ATTR_UNUSED)
+{
+	start(50, 4);
+	f.has_checks = true;
+	assert_settles(550);
+	stop();
+	start(1, 64);
+	f.has_checks = true;
+	f.broken_percent = 30;
+	run(25, 60);
+	assert_true(run(25, 60) >= 0.8);
+	stop();
+}
+
+static void answered_checks_do_not_hide_an_outage(void **state ATTR_UNUSED)
+{
+	struct pace p = { .rate = 10 };
+
+	for (uint64_t ms = 100; ms < 10000; ms += 200) {
+		pace_note_outcome(&p, ms, ms, PACE_CHECKED);
+		pace_note_outcome(&p, ms + 100, ms + 100, PACE_REFUSED);
+	}
+	assert_true(p.rate == 0);
+}
+
 static void keys_that_are_always_refused_block_no_other(
 	void **state ATTR_UNUSED)
 {
@@ -357,5 +385,7 @@ TEST_MAIN(TEST(a_thousand_workers_share_a_changing_budget),
 	  TEST(clock_jumps_count_only_before_pacing),
 	  TEST(one_worker_finds_any_rate),
 	  TEST(pacing_ends_with_throttling_or_an_outage),
+	  TEST(checks_before_uploads_count_as_admitted),
+	  TEST(answered_checks_do_not_hide_an_outage),
 	  TEST(keys_that_are_always_refused_block_no_other),
 	  TEST(read_ahead_gives_way_until_it_is_awaited))
