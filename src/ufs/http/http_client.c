@@ -230,9 +230,9 @@ static enum pace_outcome outcome_for_pace(const struct http_req *r, int rv,
 
 	if (rv)
 		return r->retry ? PACE_FAILED : PACE_OTHER;
-	if (throttled)
-		return r->suspect ? PACE_FAILED : PACE_REFUSED;
-	if (http_status_is_transient(status))
+	if (throttled && !r->suspect)
+		return r->probe ? PACE_CHECK_REFUSED : PACE_REFUSED;
+	if (throttled || http_status_is_transient(status))
 		return PACE_FAILED;
 	/* Google accepts a chunk of an upload with 308. */
 	if (status / 100 == 2 || status == 404 || (status == 308 && r->upload))

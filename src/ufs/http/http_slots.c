@@ -431,6 +431,8 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 			const struct http_outcome *o)
 {
 	const uint64_t now_ms = loop_now_ms(u->loop);
+	const bool refused = o->for_pace == PACE_REFUSED ||
+			     o->for_pace == PACE_CHECK_REFUSED;
 	struct http_slots *s = u->slots;
 	enum limit_change change;
 	unsigned before, after;
@@ -439,8 +441,8 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 	mutex_lock(&s->mutex);
 	s->taken--;
 	s->awaited -= r->slot.awaited;
-	s->excess_failed = r->slot.excess && (o->for_pace == PACE_REFUSED ||
-					      o->for_pace == PACE_FAILED);
+	s->excess_failed =
+		r->slot.excess && (refused || o->for_pace == PACE_FAILED);
 	s->answered |= o->answered;
 	if (s->now_ms < now_ms)
 		s->now_ms = now_ms;
@@ -448,7 +450,7 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 	if (o->what == HTTP_THROTTLED && s->served != s->throttled_served)
 		time_throttling_locked(s);
 	/* The clock may have been set since the storage was opened. */
-	if (o->for_pace == PACE_REFUSED && s->has_system_clock)
+	if (refused && s->has_system_clock)
 		pace_set_clock(&s->pace, loop_clock_us(u->loop) / 1000,
 			       clock_wall_ms());
 	if (s->may_pace)

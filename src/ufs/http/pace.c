@@ -194,14 +194,17 @@ void pace_note_outcome(struct pace *p, uint64_t now_ms, uint64_t sent_ms,
 	    (p->unserved >= OUTAGE_FAILURES &&
 	     now_ms - p->served_ms >= OUTAGE_MS))
 		pace_reset(p);
+	/* Checks may be outside the budget, and would then dilute `share`. */
+	if (o == PACE_SERVED || o == PACE_REFUSED)
+		pace_weigh_answer(p, sent_ms, o == PACE_REFUSED);
+	if (o == PACE_CHECK_REFUSED)
+		o = PACE_REFUSED;
 	/* A longer pause is idle time. */
 	p->round.ms +=
 		MIN(pace_clock_ms(p, now_ms) - pace_clock_ms(p, p->noted_ms),
 		    1000 / MIN_RATE);
 	p->round.n[o]++;
 	p->noted_ms = now_ms;
-	if (o == PACE_SERVED || o == PACE_CHECKED || o == PACE_REFUSED)
-		pace_weigh_answer(p, sent_ms, o == PACE_REFUSED);
 	if (o == PACE_REFUSED)
 		p->refused_ms = now_ms;
 	if (o == PACE_SERVED) {

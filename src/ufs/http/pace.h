@@ -24,10 +24,11 @@
 
 enum pace_outcome {
 	PACE_SERVED,
-	/* A check, such as the HEAD before an upload, was answered.  It uses
-	 * the storage's budget, but does not show that an outage is over. */
-	PACE_CHECKED,
 	PACE_REFUSED,
+	/* The same for a check, such as the HEAD before an upload.  An answered
+	 * check does not show that an outage is over. */
+	PACE_CHECKED,
+	PACE_CHECK_REFUSED,
 	/* Any other failure, or a refusal that may be due to its key. */
 	PACE_FAILED,
 	PACE_OTHER, /* such as a redirect */

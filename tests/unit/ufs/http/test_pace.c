@@ -17,7 +17,7 @@ struct reader {
 	struct node *node;
 	struct timer answer;
 	_Atomic bool awaited;
-	bool sent, always_refused;
+	bool sent, always_refused, is_checked;
 	unsigned refusals, served;
 };
 
@@ -33,8 +33,8 @@ static struct fixture {
 	unsigned n_nodes, n_readers, seed, latency_ms;
 	double rate, tokens, burst_s;
 	unsigned broken_percent; /* refused at any rate */
-	bool has_checks; /* Each reader's requests are a HEAD and a PUT in turn.
-			  */
+	bool has_checks;         /* Each attempt follows a HEAD, */
+	bool free_checks;        /* which may be outside the budget. */
 	uint64_t filled_ms, begun;
 	unsigned served, refused, overtaken;
 } f;
@@ -90,12 +90,14 @@ static bool storage_serves(void)
 static void on_answer(struct timer *t)
 {
 	struct reader *r = container_of(t, struct reader, answer);
-	const bool is_check = f.has_checks && r->served % 2 == 0;
-	const bool served = !r->always_refused && storage_serves();
+	const bool is_check = f.has_checks && !r->is_checked;
+	const bool is_free = is_check && f.free_checks;
+	const bool served = is_free || (!r->always_refused && storage_serves());
 	const struct http_outcome o = {
 		.what = served ? HTTP_ANSWERED : HTTP_THROTTLED,
 		.for_pace = served ? (is_check ? PACE_CHECKED : PACE_SERVED)
 			    : r->req.suspect ? PACE_FAILED
+			    : is_check       ? PACE_CHECK_REFUSED
 					     : PACE_REFUSED,
 		.suspect = r->req.suspect,
 		.answered = true,
@@ -104,6 +106,11 @@ static void on_answer(struct timer *t)
 	};
 
 	http_slots_release(&r->node->user, &r->req, &o);
+	r->is_checked = is_check && served;
+	if (is_free) {
+		reader_queue(r);
+		return;
+	}
 	f.served += served;
 	f.refused += !served;
 	r->served += served;
@@ -336,6 +343,18 @@ static void checks_before_uploads_count_as_admitted(void **state ATTR_UNUSED)
 	stop();
 }
 
+static void a_budget_of_writes_alone_is_paced(void **state ATTR_UNUSED)
+{
+	start(100, 4);
+	f.has_checks = f.free_checks = true;
+	run(300, 60);
+	run(300, 60);
+	assert_true(run(300, 60) >= 0.8);
+	report(300, 60);
+	assert_true(f.refused <= f.served);
+	stop();
+}
+
 static void answered_checks_do_not_hide_an_outage(void **state ATTR_UNUSED)
 {
 	struct pace p = { .rate = 10 };
@@ -386,6 +405,7 @@ TEST_MAIN(TEST(a_thousand_workers_share_a_changing_budget),
 	  TEST(one_worker_finds_any_rate),
 	  TEST(pacing_ends_with_throttling_or_an_outage),
 	  TEST(checks_before_uploads_count_as_admitted),
+	  TEST(a_budget_of_writes_alone_is_paced),
 	  TEST(answered_checks_do_not_hide_an_outage),
 	  TEST(keys_that_are_always_refused_block_no_other),
 	  TEST(read_ahead_gives_way_until_it_is_awaited))
