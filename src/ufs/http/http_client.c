@@ -231,12 +231,12 @@ static enum pace_outcome outcome_for_pace(const struct http_req *r, int rv,
 	if (rv)
 		return r->retry ? PACE_FAILED : PACE_OTHER;
 	if (throttled && !r->suspect)
-		return r->probe ? PACE_CHECK_REFUSED : PACE_REFUSED;
+		return PACE_REFUSED;
 	if (throttled || http_status_is_transient(status))
 		return PACE_FAILED;
 	/* Google accepts a chunk of an upload with 308. */
 	if (status / 100 == 2 || status == 404 || (status == 308 && r->upload))
-		return r->probe ? PACE_CHECKED : PACE_SERVED;
+		return PACE_SERVED;
 	return PACE_OTHER;
 }
 

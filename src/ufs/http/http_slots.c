@@ -431,8 +431,7 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 			const struct http_outcome *o)
 {
 	const uint64_t now_ms = loop_now_ms(u->loop);
-	const bool refused = o->for_pace == PACE_REFUSED ||
-			     o->for_pace == PACE_CHECK_REFUSED;
+	const bool refused = o->for_pace == PACE_REFUSED;
 	struct http_slots *s = u->slots;
 	enum limit_change change;
 	unsigned before, after;
@@ -446,7 +445,7 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 	s->answered |= o->answered;
 	if (s->now_ms < now_ms)
 		s->now_ms = now_ms;
-	s->served += o->for_pace == PACE_SERVED;
+	s->served += o->for_pace == PACE_SERVED && !r->probe;
 	if (o->what == HTTP_THROTTLED && s->served != s->throttled_served)
 		time_throttling_locked(s);
 	/* The clock may have been set since the storage was opened. */
@@ -454,7 +453,9 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 		pace_set_clock(&s->pace, loop_clock_us(u->loop) / 1000,
 			       clock_wall_ms());
 	if (s->may_pace)
-		pace_note_outcome(&s->pace, s->now_ms, o->sent_ms, o->for_pace);
+		pace_note_outcome(&s->pace, s->now_ms, o->sent_ms,
+				  r->probe ? PACE_CHECK : PACE_WORK,
+				  o->for_pace);
 	before = s->limit.now;
 	change = adapt_locked(s, o);
 	after = s->limit.now;

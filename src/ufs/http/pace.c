@@ -120,11 +120,21 @@ static void pace_approach(struct pace *p, double rate, unsigned answers)
 	p->rate += (rate - p->rate) * MIN(answers / full, 1);
 }
 
-static void pace_end_round(struct pace *p)
+/* Whether one kind of request has only failed, for at least `ms`. */
+static bool pace_sees_outage(const struct pace *p, uint64_t now_ms, unsigned ms)
+{
+	for (const struct pace_history *h = p->of; h < p->of + PACE_KINDS; h++)
+		if (h->unserved >= OUTAGE_FAILURES &&
+		    now_ms - h->served_ms >= ms)
+			return true;
+	return false;
+}
+
+static void pace_end_round(struct pace *p, uint64_t now_ms)
 {
 	const struct pace_round r = p->round;
 	const unsigned refused = r.n[PACE_REFUSED];
-	const unsigned admitted = r.n[PACE_SERVED] + r.n[PACE_CHECKED];
+	const unsigned admitted = r.n[PACE_SERVED];
 	const unsigned answers = admitted + refused;
 	const unsigned sent = answers + r.n[PACE_FAILED] + r.n[PACE_OTHER];
 	const double sent_rate = 1000.0 * sent / r.ms;
@@ -136,7 +146,7 @@ static void pace_end_round(struct pace *p)
 	p->round = (struct pace_round){ 0 };
 	p->calm = is_calm ? MIN(p->calm + answers, CALM_ANSWERS) : 0;
 	p->calm_ms = is_calm ? p->calm_ms + r.ms : 0;
-	if (!r.n[PACE_SERVED] && (!p->rate || p->unserved >= OUTAGE_FAILURES))
+	if (!admitted && (!p->rate || pace_sees_outage(p, now_ms, 0)))
 		return; /* That may be an outage. */
 	if (pace_is_useless(p)) {
 		p->rate = p->floor = p->best_rate = p->warnings = 0;
@@ -183,39 +193,59 @@ static void pace_weigh_answer(struct pace *p, uint64_t sent_ms, bool refused)
 	p->doubt = MAX(MIN(p->doubt, DOUBT_MAX + 1), -DOUBT_MAX - 1);
 }
 
+static bool history_has_refusal(const struct pace_history *h, uint64_t now_ms)
+{
+	return h->refused_ms && now_ms - h->refused_ms < FORGET_WARNINGS_MS;
+}
+
+/* The answers of such a kind would dilute `share`. */
+static bool pace_is_outside_budget(const struct pace *p, uint64_t now_ms,
+				   enum pace_kind kind)
+{
+	return !history_has_refusal(&p->of[kind], now_ms) &&
+	       history_has_refusal(&p->of[!kind], now_ms);
+}
+
+static void history_add(struct pace_history *h, uint64_t now_ms,
+			enum pace_outcome o)
+{
+	if (o == PACE_REFUSED)
+		h->refused_ms = now_ms;
+	if (o == PACE_SERVED) {
+		h->served_ms = now_ms;
+		h->unserved = 0;
+	} else if (o != PACE_OTHER) {
+		h->unserved++;
+	}
+}
+
 void pace_note_outcome(struct pace *p, uint64_t now_ms, uint64_t sent_ms,
-		       enum pace_outcome o)
+		       enum pace_kind kind, enum pace_outcome o)
 {
 	const unsigned *n = p->round.n;
+	const uint64_t refused_ms =
+		MAX(p->of[PACE_WORK].refused_ms, p->of[PACE_CHECK].refused_ms);
 
 	if (((p->warnings || p->free_rate) &&
-	     now_ms - p->refused_ms >=
+	     now_ms - refused_ms >=
 		     (p->rate ? FORGET_RATE_MS : FORGET_WARNINGS_MS)) ||
-	    (p->unserved >= OUTAGE_FAILURES &&
-	     now_ms - p->served_ms >= OUTAGE_MS))
+	    pace_sees_outage(p, now_ms, OUTAGE_MS))
 		pace_reset(p);
-	/* Checks may be outside the budget, and would then dilute `share`. */
-	if (o == PACE_SERVED || o == PACE_REFUSED)
+	history_add(&p->of[kind], now_ms, o);
+	/* Served work ends any outage, since no further check may come. */
+	if (o == PACE_SERVED)
+		history_add(&p->of[PACE_CHECK], now_ms, o);
+	if (o == PACE_REFUSED ||
+	    (o == PACE_SERVED && !pace_is_outside_budget(p, now_ms, kind)))
 		pace_weigh_answer(p, sent_ms, o == PACE_REFUSED);
-	if (o == PACE_CHECK_REFUSED)
-		o = PACE_REFUSED;
 	/* A longer pause is idle time. */
 	p->round.ms +=
 		MIN(pace_clock_ms(p, now_ms) - pace_clock_ms(p, p->noted_ms),
 		    1000 / MIN_RATE);
 	p->round.n[o]++;
 	p->noted_ms = now_ms;
-	if (o == PACE_REFUSED)
-		p->refused_ms = now_ms;
-	if (o == PACE_SERVED) {
-		p->served_ms = now_ms;
-		p->unserved = 0;
-	} else if (o == PACE_REFUSED || o == PACE_FAILED) {
-		p->unserved++;
-	}
 	if (p->round.ms >= ROUND_MS &&
-	    (n[PACE_SERVED] + n[PACE_CHECKED] + n[PACE_REFUSED] >=
-		     ROUND_ANSWERS ||
+	    (n[PACE_SERVED] + n[PACE_REFUSED] >= ROUND_ANSWERS ||
 	     n[PACE_REFUSED] >= ROUND_REFUSALS))
-		pace_end_round(p);
+		pace_end_round(p, now_ms);
 }

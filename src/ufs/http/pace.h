@@ -25,14 +25,17 @@
 enum pace_outcome {
 	PACE_SERVED,
 	PACE_REFUSED,
-	/* The same for a check, such as the HEAD before an upload.  An answered
-	 * check does not show that an outage is over. */
-	PACE_CHECKED,
-	PACE_CHECK_REFUSED,
 	/* Any other failure, or a refusal that may be due to its key. */
 	PACE_FAILED,
 	PACE_OTHER, /* such as a redirect */
 	PACE_OUTCOMES
+};
+
+/* A storage may throttle or fail the two kinds separately. */
+enum pace_kind {
+	PACE_WORK,
+	PACE_CHECK, /* such as the HEAD before an upload */
+	PACE_KINDS
 };
 
 struct pace {
@@ -52,10 +55,13 @@ struct pace {
 		unsigned n[PACE_OUTCOMES];
 		bool held;
 	} round;
-	uint64_t noted_ms, served_ms, refused_ms;
-	unsigned unserved; /* failures and refusals in a row */
-	unsigned calm;     /* requests in rounds with hardly any refusal */
-	double calm_ms;    /* the length of those rounds */
+	struct pace_history {
+		uint64_t served_ms, refused_ms;
+		unsigned unserved; /* failures and refusals in a row */
+	} of[PACE_KINDS];
+	uint64_t noted_ms;
+	unsigned calm;  /* requests in rounds with hardly any refusal */
+	double calm_ms; /* the length of those rounds */
 	/* Before pacing: the rounds with refusals, and their best rate. */
 	unsigned warnings;
 	double best_rate;
@@ -70,4 +76,4 @@ void pace_note_sent(struct pace *p, uint64_t now_ms);
 /* A request has to wait, for the pace or for a slot. */
 void pace_note_held(struct pace *p);
 void pace_note_outcome(struct pace *p, uint64_t now_ms, uint64_t sent_ms,
-		       enum pace_outcome o);
+		       enum pace_kind kind, enum pace_outcome o);

@@ -34,7 +34,8 @@ static struct fixture {
 	double rate, tokens, burst_s;
 	unsigned broken_percent; /* refused at any rate */
 	bool has_checks;         /* Each attempt follows a HEAD, */
-	bool free_checks;        /* which may be outside the budget. */
+	bool free_checks;        /* which may be outside the budget, */
+	bool free_writes;        /* or alone in it. */
 	uint64_t filled_ms, begun;
 	unsigned served, refused, overtaken;
 } f;
@@ -68,6 +69,7 @@ static void reader_queue(struct reader *r)
 	if (!r->refusals)
 		r->req.began_us = ++f.begun;
 	r->req.suspect = r->refusals >= HTTP_SUSPECT_REFUSALS;
+	r->req.probe = f.has_checks && !r->is_checked;
 	r->sent = false;
 	http_slots_queue(&r->node->user, &r->req, false);
 	on_ready(&r->node->user);
@@ -90,14 +92,13 @@ static bool storage_serves(void)
 static void on_answer(struct timer *t)
 {
 	struct reader *r = container_of(t, struct reader, answer);
-	const bool is_check = f.has_checks && !r->is_checked;
-	const bool is_free = is_check && f.free_checks;
+	const bool is_check = r->req.probe;
+	const bool is_free = is_check ? f.free_checks : f.free_writes;
 	const bool served = is_free || (!r->always_refused && storage_serves());
 	const struct http_outcome o = {
 		.what = served ? HTTP_ANSWERED : HTTP_THROTTLED,
-		.for_pace = served ? (is_check ? PACE_CHECKED : PACE_SERVED)
+		.for_pace = served           ? PACE_SERVED
 			    : r->req.suspect ? PACE_FAILED
-			    : is_check       ? PACE_CHECK_REFUSED
 					     : PACE_REFUSED,
 		.suspect = r->req.suspect,
 		.answered = true,
@@ -343,16 +344,37 @@ static void checks_before_uploads_count_as_admitted(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void a_budget_of_writes_alone_is_paced(void **state ATTR_UNUSED)
+static void any_budget_of_checks_and_writes_is_paced(void **state ATTR_UNUSED)
 {
-	start(100, 4);
-	f.has_checks = f.free_checks = true;
-	run(300, 60);
-	run(300, 60);
-	assert_true(run(300, 60) >= 0.8);
-	report(300, 60);
-	assert_true(f.refused <= f.served);
-	stop();
+	enum { BOTH, WRITES, CHECKS, BUDGETS };
+	static const struct {
+		unsigned nodes, readers, rate;
+	} clusters[] = { { 100, 4, 300 }, { 100, 4, 150 }, { 10, 64, 20 } };
+
+	for (unsigned budget = 0; budget < BUDGETS; budget++) {
+		for (size_t i = 0; i < ARRAY_SIZE(clusters); i++) {
+			const double rate = clusters[i].rate;
+
+			start(clusters[i].nodes, clusters[i].readers);
+			f.has_checks = true;
+			f.free_checks = budget == WRITES;
+			f.free_writes = budget == CHECKS;
+			run(rate, 120);
+			assert_true(run(rate, 60) >= 0.8);
+			report(rate, 60);
+			assert_true(2 * f.refused <= f.served);
+			stop();
+		}
+	}
+}
+
+static void refused_checks_alone_show_an_outage(void **state ATTR_UNUSED)
+{
+	struct pace p = { .rate = 10 };
+
+	for (uint64_t ms = 100; ms < 10000; ms += 200)
+		pace_note_outcome(&p, ms, ms, PACE_CHECK, PACE_REFUSED);
+	assert_true(p.rate == 0);
 }
 
 static void answered_checks_do_not_hide_an_outage(void **state ATTR_UNUSED)
@@ -360,8 +382,9 @@ static void answered_checks_do_not_hide_an_outage(void **state ATTR_UNUSED)
 	struct pace p = { .rate = 10 };
 
 	for (uint64_t ms = 100; ms < 10000; ms += 200) {
-		pace_note_outcome(&p, ms, ms, PACE_CHECKED);
-		pace_note_outcome(&p, ms + 100, ms + 100, PACE_REFUSED);
+		pace_note_outcome(&p, ms, ms, PACE_CHECK, PACE_SERVED);
+		pace_note_outcome(&p, ms + 100, ms + 100, PACE_WORK,
+				  PACE_REFUSED);
 	}
 	assert_true(p.rate == 0);
 }
@@ -405,7 +428,8 @@ TEST_MAIN(TEST(a_thousand_workers_share_a_changing_budget),
 	  TEST(one_worker_finds_any_rate),
 	  TEST(pacing_ends_with_throttling_or_an_outage),
 	  TEST(checks_before_uploads_count_as_admitted),
-	  TEST(a_budget_of_writes_alone_is_paced),
+	  TEST(any_budget_of_checks_and_writes_is_paced),
+	  TEST(refused_checks_alone_show_an_outage),
 	  TEST(answered_checks_do_not_hide_an_outage),
 	  TEST(keys_that_are_always_refused_block_no_other),
 	  TEST(read_ahead_gives_way_until_it_is_awaited))
