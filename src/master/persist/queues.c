@@ -340,6 +340,7 @@ void op_note_advance(const struct scheduled_op *s)
 	s->storage->advanced_ms = persister_now_ms(s->p);
 	if (s->hold.change)
 		s->storage->uploaded_ms = s->storage->advanced_ms;
+	steps_note_advance(s);
 }
 
 static void op_note_success(const struct scheduled_op *s)

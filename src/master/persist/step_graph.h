@@ -129,9 +129,10 @@ struct step {
 	uint64_t due_ms; /* since when it only waits for a good moment */
 	uint64_t cut_at; /* the position up to which it is being claimed */
 
-	bool is_staged;    /* No put of it has been declined: step_stage.c. */
-	bool must_stage;   /* It has yet to start its staged uploads. */
-	uint64_t noted_by; /* the batch that has the last of its notes */
+	bool is_staged;  /* No put of it has been declined: step_stage.c. */
+	bool must_stage; /* It has yet to start its staged uploads. */
+	uint64_t advanced_ms; /* when one of its operations last advanced */
+	uint64_t noted_by;    /* the batch that has the last of its notes */
 	/* The newest operation when one of its files last met a conflict. */
 	uint64_t dropped_up_to;
 

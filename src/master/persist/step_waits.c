@@ -210,6 +210,21 @@ struct scheduled_op *steps_cause_of_entry(const struct persister *p,
 	return !c ? NULL : steps_cause(c->op ? c->op : step_cause(c->step));
 }
 
+void steps_note_advance(const struct scheduled_op *op)
+{
+	if (op->hold.change)
+		op->hold.change->step->advanced_ms = persister_now_ms(op->p);
+}
+
+bool steps_is_advancing(const struct scheduled_op *op)
+{
+	enum { RECENT_MS = 5000 }; /* more than the time between two replies */
+	const struct step_change *c = op->hold.change;
+
+	return c && c->step->advanced_ms &&
+	       persister_now_ms(op->p) < c->step->advanced_ms + RECENT_MS;
+}
+
 const struct step *steps_stranding_op(const struct scheduled_op *op)
 {
 	for (; op; op = op_of_order(order_first_blocker(&op->order)))

@@ -78,6 +78,9 @@ void steps_release_removal(struct scheduled_op *op);
 struct scheduled_op *steps_cause(struct scheduled_op *op);
 struct scheduled_op *steps_cause_of_entry(const struct persister *p,
 					  uint64_t ino);
+void steps_note_advance(const struct scheduled_op *op);
+/* Whether any operation of the same step has advanced or ended just now. */
+bool steps_is_advancing(const struct scheduled_op *op);
 /* These return the stranded step that holds a change, or NULL. */
 const struct step *steps_stranding_op(const struct scheduled_op *op);
 const struct step *steps_stranding_entry(const struct persister *p,

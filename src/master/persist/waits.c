@@ -269,6 +269,8 @@ static void report_op(void *owner, struct order_entry *e)
 	s = steps_cause(s);
 	reply->uploading |= (s->state == PERSIST_RUNNING || s->held) &&
 			    persister_now_ms(s->p) < s->advancing_ms;
+	/* The counts do not show a staged upload, or one of a replaced file. */
+	reply->uploading |= !s->error && steps_is_advancing(s);
 	if (persist_error_is_full(s->error) && s->storage->held_removals)
 		report_error(owner, s->error,
 			     "the storage is full, and removals are held until "

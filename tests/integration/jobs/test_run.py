@@ -331,6 +331,22 @@ def test_a_slow_upload_is_not_cut_off(job, bucket):
 
 
 @full
+def test_staged_uploads_are_progress(job, bucket):
+    """No file counts as stored until all are uploaded, one at a time.  Those
+    that have waited for 20 s are reported as stalled."""
+    names = [f"save/shard-{i}" for i in range(6)]
+    for name in names:
+        bucket.put(name, b"old")
+    job.use(bucket)
+    bucket.proxy.inject({"fault": "latency", "kind": "put", "ms": 7000})
+    job.run("for s in data/save/*; do echo new >$s; done",
+            "--persist-timeout=10s", "--option=s3.max-requests=1")
+    assert "no progress" in job.errors
+    for name in names:
+        assert stored(bucket, name) == b"new\n"
+
+
+@full
 def test_a_file_that_is_left_open_fails_the_run(job):
     task = job.start("exec 3>data/removed 4>data/log; echo half >&4; "
                      "rm data/removed; $0 fs mv /log /moved >&2; "

@@ -92,6 +92,46 @@ static void a_retry_is_uploading_while_it_advances(void **state ATTR_UNUSED)
 	assert_recovers();
 }
 
+static void write_checkpoint(const char *dir, uint64_t content)
+{
+	char path[32];
+
+	for (unsigned i = 0; i < 60; i++) {
+		snprintf(path, sizeof(path), "%s/%u", dir, i);
+		write_file(path, content + i, 100, FIRST);
+	}
+}
+
+/* Staged uploads, and those of a version that is rewritten, leave the counts
+ * unchanged. */
+static void each_finished_upload_is_progress(void **state ATTR_UNUSED)
+{
+	struct persist_reply r;
+	unsigned uncounted = 0;
+
+	create("d", S_IFDIR | 0755, false);
+	write_checkpoint("d", 100);
+	persist("");
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = 1000,
+							  .max_ms = 15000 });
+	write_checkpoint("d", 200);
+	persist_once("", true, 0);
+	write_checkpoint("d", 300);
+	r = persist_once("", true, 0);
+	while (!r.done) {
+		const unsigned staged = bucket()->staged;
+		const uint64_t entries = r.entries;
+
+		r = persist_once("", true, r.since);
+		if (r.entries != entries || bucket()->staged <= staged)
+			continue;
+		uncounted++;
+		assert_true(r.uploading);
+	}
+	assert_true(uncounted > 0);
+	set_bucket(0, 0);
+}
+
 static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
 {
 	char path[32];
@@ -303,6 +343,7 @@ static int teardown_both(void **state)
 
 TEST_MAIN(FLAT(a_storage_that_hangs_is_reported),
 	  FLAT(a_retry_is_uploading_while_it_advances),
+	  FLAT(each_finished_upload_is_progress),
 	  FLAT(a_slow_storage_is_not_reported),
 	  FLAT(a_log_on_a_failing_storage_stays_reported),
 	  FLAT(the_age_of_a_log_outlasts_the_leader),
