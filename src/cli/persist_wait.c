@@ -49,8 +49,7 @@ static int on_persist(void *arg, const void *reply)
 	w->failing = code;
 	if (r->done)
 		return 0;
-	if (sum != w->sum || (r->uploading && !r->trouble) ||
-	    (!code && !w->needs_progress))
+	if (sum != w->sum || (!code && (r->uploading || !w->needs_progress)))
 		w->changed_ms = loop_now_ms(w->progress.cli->loop);
 	w->sum = sum;
 	if (code && code != w->error.code) {

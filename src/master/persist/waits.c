@@ -269,8 +269,6 @@ static void report_op(void *owner, struct order_entry *e)
 	s = steps_cause(s);
 	reply->uploading |= (s->state == PERSIST_RUNNING || s->held) &&
 			    persister_now_ms(s->p) < s->advancing_ms;
-	/* The counts do not show a staged upload, or one of a replaced file. */
-	reply->uploading |= !s->error && steps_is_advancing(s);
 	if (persist_error_is_full(s->error) && s->storage->held_removals)
 		report_error(owner, s->error,
 			     "the storage is full, and removals are held until "
@@ -296,6 +294,21 @@ static void report_entries(const struct persist_wait *w,
 		else if (cause)
 			report_op(reply, &cause->order);
 	}
+}
+
+/* The counts do not show a staged upload, or one of a replaced file.  Only the
+ * awaited entries count, so that an endless writer cannot prolong the wait. */
+static bool wait_is_advancing(const struct persist_wait *w)
+{
+	for (size_t i = w->entries.n;
+	     i-- > 0 && i + URGENT_MAX >= w->entries.n;) {
+		const struct scheduled_op *s =
+			steps_cause_of_entry(w->p, w->entries.at[i]);
+
+		if (s && !s->error && steps_is_advancing(s))
+			return true;
+	}
+	return false;
 }
 
 /* Stalled operations elsewhere in the mount may occupy all of its call
@@ -358,6 +371,10 @@ static void reply_with_progress(struct persist_wait *w)
 		if (w->all && !S_ISDIR(v.mode) && s && s->ino != v.ino)
 			report_stall(&reply, "the file waits for earlier "
 					     "uploads in its directory tree");
+		if (wait_is_advancing(w)) {
+			reply.uploading = true;
+			reply.stalled = (schema_str){ 0 };
+		}
 	}
 	if (!reply.done && !p->o.workers->n_live)
 		report_error(&reply, EHOSTUNREACH, "no worker is live");

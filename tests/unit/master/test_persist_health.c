@@ -126,7 +126,7 @@ static void each_finished_upload_is_progress(void **state ATTR_UNUSED)
 		if (r.entries != entries || bucket()->staged <= staged)
 			continue;
 		uncounted++;
-		assert_true(r.uploading);
+		assert_true(r.uploading && !r.stalled.len);
 	}
 	assert_true(uncounted > 0);
 	set_bucket(0, 0);
@@ -282,6 +282,32 @@ static void no_file_is_lost_once_the_workers_are_back(void **state ATTR_UNUSED)
 	}
 }
 
+static void an_endless_writer_is_no_progress(void **state ATTR_UNUSED)
+{
+	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
+					       .value = str("true") };
+	uint64_t since;
+
+	other = fake_ufs_new("fake://other", 1);
+	assert_int_equal(mount_with("/m/other", "fake://other", &writable, 1),
+			 0);
+	create("other/d", S_IFDIR | 0755, false);
+	fake_ufs_set(other, &(struct fake_ufs_faults){ .min_ms = 100,
+						       .max_ms = 3000 });
+	write_file("a", 1, 100, FIRST);
+	fake_ufs_hold(f.bucket, true);
+	write_checkpoint("other/d", 100);
+	since = persist_once("", true, 0).since;
+	run(SHOWN_MS);
+	for (unsigned i = 0; i < 30; i++) {
+		if (i % 5 == 0)
+			write_checkpoint("other/d", 200 + 100 * i);
+		assert_true(persist_once("", true, since).stalled.len > 0);
+	}
+	assert_true(fake_ufs_numbers(other)->puts > 120);
+	fake_ufs_hold(f.bucket, false);
+}
+
 static void a_long_backlog_does_not_delay_another_mount(void **s ATTR_UNUSED)
 {
 	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
@@ -352,6 +378,8 @@ TEST_MAIN(FLAT(a_storage_that_hangs_is_reported),
 	  cmocka_unit_test_setup_teardown(
 		  small_files_leave_memory_for_another_mount, setup_flat,
 		  teardown_both),
+	  cmocka_unit_test_setup_teardown(an_endless_writer_is_no_progress,
+					  setup_flat, teardown_both),
 	  FLAT(lost_files_and_missing_workers_are_reported),
 	  FLAT(must_cache_files_age_but_do_not_stall),
 	  FLAT(a_file_is_lost_after_its_upload_has_begun),
