@@ -307,6 +307,7 @@ static void step_absorb(struct step *s, struct step *from)
 	keep_max(&s->filling_ms, from->filling_ms);
 	keep_min(&s->began_ms, from->began_ms);
 	keep_max(&s->last_ms, from->last_ms);
+	keep_max(&s->advanced_ms, from->advanced_ms);
 	keep_max(&s->noted_by, from->noted_by);
 	if (!s->due_ms)
 		s->due_ms = from->due_ms;

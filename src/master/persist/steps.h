@@ -78,6 +78,7 @@ void steps_release_removal(struct scheduled_op *op);
 struct scheduled_op *steps_cause(struct scheduled_op *op);
 struct scheduled_op *steps_cause_of_entry(const struct persister *p,
 					  uint64_t ino);
+/* Records in the operation's step, if any, that it has advanced or ended. */
 void steps_note_advance(const struct scheduled_op *op);
 /* Whether any operation of the same step has advanced or ended just now. */
 bool steps_is_advancing(const struct scheduled_op *op);

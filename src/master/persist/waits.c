@@ -279,10 +279,12 @@ static void report_op(void *owner, struct order_entry *e)
 }
 
 /* An entry has no operation until its step is cut.  The list ends with one that
- * is pending. */
-static void report_entries(const struct persist_wait *w,
+ * is pending.  Returns whether a step that they wait for is advancing. */
+static bool report_entries(const struct persist_wait *w,
 			   struct persist_reply *reply)
 {
+	bool advancing = false;
+
 	for (size_t i = w->entries.n;
 	     i-- > 0 && i + URGENT_MAX >= w->entries.n;) {
 		const uint64_t ino = w->entries.at[i];
@@ -293,22 +295,10 @@ static void report_entries(const struct persist_wait *w,
 			report_error(reply, ENODATA, steps_explain(stranded));
 		else if (cause)
 			report_op(reply, &cause->order);
+		advancing |=
+			cause && !cause->error && steps_is_advancing(cause);
 	}
-}
-
-/* The counts do not show a staged upload, or one of a replaced file.  Only the
- * awaited entries count, so that an endless writer cannot prolong the wait. */
-static bool wait_is_advancing(const struct persist_wait *w)
-{
-	for (size_t i = w->entries.n;
-	     i-- > 0 && i + URGENT_MAX >= w->entries.n;) {
-		const struct scheduled_op *s =
-			steps_cause_of_entry(w->p, w->entries.at[i]);
-
-		if (s && !s->error && steps_is_advancing(s))
-			return true;
-	}
-	return false;
+	return advancing;
 }
 
 /* Stalled operations elsewhere in the mount may occupy all of its call
@@ -334,6 +324,7 @@ static void reply_with_progress(struct persist_wait *w)
 	struct backlog_view b;
 	struct inode_view v;
 	uint64_t stranded = 0;
+	bool advancing;
 	size_t i;
 
 	follow_links(w);
@@ -364,14 +355,17 @@ static void reply_with_progress(struct persist_wait *w)
 	if (!reply.done &&
 	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0) {
 		each_op(p, &v, report_op, &reply);
-		report_entries(w, &reply);
+		advancing = report_entries(w, &reply);
 		report_stall(&reply, health_journal_stall(p));
 		report_mount(p, v.mount, &reply);
 		s = steps_cause_of_entry(p, v.ino);
 		if (w->all && !S_ISDIR(v.mode) && s && s->ino != v.ino)
 			report_stall(&reply, "the file waits for earlier "
 					     "uploads in its directory tree");
-		if (wait_is_advancing(w)) {
+		/* The counts do not show a staged upload, or one of a replaced
+		 * file.  Only the awaited entries count, so that an endless
+		 * writer cannot prolong the wait. */
+		if (advancing) {
 			reply.uploading = true;
 			reply.stalled = (schema_str){ 0 };
 		}
