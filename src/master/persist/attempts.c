@@ -94,6 +94,22 @@ static bool should_abandon(const struct scheduled_op *s,
 		order_blocks_others(&s->order));
 }
 
+static bool find_other_than_delete(void *found, struct order_entry *e)
+{
+	*(bool *)found |= op_of_order(e)->kind != PERSIST_OP_DELETE;
+	return !*(bool *)found;
+}
+
+/* Only deletes are overtaken (step_overtake.c).  So an operation that waits for
+ * any other has never run, not even under an earlier leader. */
+static bool cannot_have_run(const struct scheduled_op *s)
+{
+	bool found = false;
+
+	order_walk(&s->order, ORDER_EARLIER, find_other_than_delete, &found);
+	return found;
+}
+
 /* Whether the operation must wait for readers.  If so, pauses it. */
 static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
 {
@@ -444,6 +460,8 @@ void op_start(struct scheduled_op *s)
 			op_known_version(persister_tree(p), &v, &source);
 	if (!req.source.id)
 		req.source.path = edits_find_original(s, &v);
+	if (req.give_up && cannot_have_run(s))
+		s->tried = s->may_have_landed = false;
 	if (req.give_up && !s->tried && !s->hold.stage_tried) {
 		op_ended(s, &abandoned, 0);
 		return;
