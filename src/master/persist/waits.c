@@ -278,6 +278,11 @@ static void report_op(void *owner, struct order_entry *e)
 	report_stall(owner, health_op_stall(s));
 }
 
+static bool cause_is_advancing(const struct scheduled_op *cause)
+{
+	return cause && !cause->error && steps_is_advancing(cause);
+}
+
 /* An entry has no operation until its step is cut.  The list ends with one that
  * is pending.  Returns whether a step that they wait for is advancing. */
 static bool report_entries(const struct persist_wait *w,
@@ -295,10 +300,21 @@ static bool report_entries(const struct persist_wait *w,
 			report_error(reply, ENODATA, steps_explain(stranded));
 		else if (cause)
 			report_op(reply, &cause->order);
-		advancing |=
-			cause && !cause->error && steps_is_advancing(cause);
+		advancing |= cause_is_advancing(cause);
 	}
 	return advancing;
+}
+
+/* The same result for the awaited moves and removals. */
+static bool ops_are_advancing(const struct persist_wait *w)
+{
+	struct scheduled_op *s;
+
+	for (size_t i = w->ops.n; i-- > 0 && i + URGENT_MAX >= w->ops.n;)
+		if ((s = map_get(&w->p->ops, w->ops.at[i])) &&
+		    cause_is_advancing(steps_cause(s)))
+			return true;
+	return false;
 }
 
 /* Stalled operations elsewhere in the mount may occupy all of its call
@@ -355,7 +371,7 @@ static void reply_with_progress(struct persist_wait *w)
 	if (!reply.done &&
 	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0) {
 		each_op(p, &v, report_op, &reply);
-		advancing = report_entries(w, &reply);
+		advancing = report_entries(w, &reply) || ops_are_advancing(w);
 		report_stall(&reply, health_journal_stall(p));
 		report_mount(p, v.mount, &reply);
 		s = steps_cause_of_entry(p, v.ino);
@@ -363,7 +379,7 @@ static void reply_with_progress(struct persist_wait *w)
 			report_stall(&reply, "the file waits for earlier "
 					     "uploads in its directory tree");
 		/* The counts do not show a staged upload, or one of a replaced
-		 * file.  Only the awaited entries count, so that an endless
+		 * file.  Only the awaited changes count, so that an endless
 		 * writer cannot prolong the wait. */
 		if (advancing) {
 			reply.uploading = true;

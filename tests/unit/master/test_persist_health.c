@@ -132,6 +132,33 @@ static void each_finished_upload_is_progress(void **state ATTR_UNUSED)
 	set_bucket(0, 0);
 }
 
+static void uploads_before_a_held_removal_are_progress(void **state ATTR_UNUSED)
+{
+	unsigned uncounted = 0;
+	struct persist_reply r;
+
+	create("old", S_IFDIR | 0755, false);
+	create("d", S_IFDIR | 0755, false);
+	write_file("old/a", 1, 100, FIRST);
+	write_checkpoint("d", 100);
+	persist("");
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = 1000,
+							  .max_ms = 15000 });
+	write_checkpoint("d", 200);
+	take_away("old/a", REMOVE_FILE);
+	for (r = persist_once("old", true, 0); !r.done;) {
+		const unsigned staged = bucket()->staged;
+
+		r = persist_once("old", true, r.since);
+		if (r.done || bucket()->staged <= staged)
+			continue;
+		uncounted++;
+		assert_true(r.uploading && !r.stalled.len);
+	}
+	assert_true(uncounted > 0);
+	set_bucket(0, 0);
+}
+
 static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
 {
 	char path[32];
@@ -370,6 +397,7 @@ static int teardown_both(void **state)
 TEST_MAIN(FLAT(a_storage_that_hangs_is_reported),
 	  FLAT(a_retry_is_uploading_while_it_advances),
 	  FLAT(each_finished_upload_is_progress),
+	  FLAT(uploads_before_a_held_removal_are_progress),
 	  FLAT(a_slow_storage_is_not_reported),
 	  FLAT(a_log_on_a_failing_storage_stays_reported),
 	  FLAT(the_age_of_a_log_outlasts_the_leader),
