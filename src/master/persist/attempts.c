@@ -101,7 +101,7 @@ static bool find_other_than_delete(void *found, struct order_entry *e)
 }
 
 /* Only deletes are overtaken (step_overtake.c).  So an operation that waits for
- * any other has never run, not even under an earlier leader. */
+ * anything but a delete has never run, not even under an earlier leader. */
 static bool cannot_have_run(const struct scheduled_op *s)
 {
 	bool found = false;
@@ -460,8 +460,7 @@ void op_start(struct scheduled_op *s)
 			op_known_version(persister_tree(p), &v, &source);
 	if (!req.source.id)
 		req.source.path = edits_find_original(s, &v);
-	if (req.give_up && cannot_have_run(s))
-		s->tried = s->may_have_landed = false;
+	s->never_ran = req.give_up && (!s->tried || cannot_have_run(s));
 	if (req.give_up && !s->tried && !s->hold.stage_tried) {
 		op_ended(s, &abandoned, 0);
 		return;

@@ -270,10 +270,9 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 		end.mode = acl_limited_mode(v.mode);
 		end.length = v.length;
 	}
-	/* The worker has found an earlier upload of the same file. */
-	if (s->kind == PERSIST_OP_PUT && end.result == PERSIST_OP_ABANDONED &&
-	    !s->tried)
-		end.version.len = 0;
+	/* Whatever looks like its result is then an earlier upload. */
+	if (s->kind == PERSIST_OP_PUT && s->never_ran)
+		end = (struct persist_op_end){ .result = end.result };
 	if (s->copy && end.result == PERSIST_OP_DONE && !end.was.len) {
 		end.was = (schema_bytes){ s->copy->was, s->copy->was_len };
 		end.version = (schema_bytes){ s->copy->version,

@@ -185,6 +185,8 @@ struct scheduled_op {
 	bool blockers_awaited;
 	bool tried;           /* an attempt may have left data in the storage */
 	bool may_have_landed; /* an attempt ended without a definite result */
+	bool never_ran; /* It is being given up, and has made nothing visible.
+			 */
 	bool in_backlog;
 	bool undoing; /* a recovery is about to end it, so it must not start */
 	bool held;    /* its last start was deferred because of readers */

@@ -10,8 +10,9 @@
 
 enum { REQUEST_MS = 20, SWEEP_MS = 8 * REQUEST_MS, LENGTH = 100 };
 
-/* What takes the name while the file is away. */
-enum visitor { NO_VISITOR, MOVED_FILE, NEW_FILE, VISITORS };
+/* What takes the name while the file is away.  FORBIDDEN: nothing, and the
+ * return requires that, as mv does. */
+enum visitor { NO_VISITOR, MOVED_FILE, NEW_FILE, FORBIDDEN, VISITORS };
 /* What happens to the file after its return. */
 enum fate { OVERWRITTEN, REPLACED, REMOVED_AND_WRITTEN, FATES };
 
@@ -40,7 +41,10 @@ static void leave_and_return(const struct variant *v)
 		move("other", "a");
 	else if (v->visitor == NEW_FILE)
 		write_file("a", 4, LENGTH + 4, FIRST);
-	move("away", "a");
+	if (v->visitor == FORBIDDEN)
+		assert_int_equal(try_move_if("away", "a", 0), 0);
+	else
+		move("away", "a");
 	write_file("sibling", 5, LENGTH + 5, FIRST);
 	if (!v->back_ms)
 		return;
@@ -73,6 +77,7 @@ static void run_variant(const struct variant *v)
 			 "fate %d, failover %d",
 			 v->away_ms, v->back_ms, v->visitor, v->fate,
 			 v->fails_over);
+	assert_int_equal(bucket()->staged, 0);
 	assert_stored("a", 6, LENGTH + 6);
 	assert_string_equal(bucket_paths(), v->visitor == MOVED_FILE
 						    ? "a sibling "
