@@ -7,7 +7,11 @@ AC_CONFIG_HEADERS([config.h])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects -Wall -Werror no-dist-gzip dist-xz])
 AM_SILENT_RULES([yes])
 
+AS_IF([test -z "$CC" && test "$cross_compiling" = no],
+  [CC=`"$srcdir/contrib/find-compiler" 2>&1` || AC_MSG_ERROR([$CC])])
 AC_PROG_CC
+refusal=`CC=$CC "$srcdir/contrib/find-compiler" 2>&1` || AC_MSG_ERROR([$refusal])
+CC="$CC -std=gnu23"
 AC_USE_SYSTEM_EXTENSIONS
 AC_SYS_LARGEFILE
 AM_PROG_AR

@@ -7,6 +7,7 @@ EXTRA_DIST += %D%/container/acached-kubernetes.bash
 EXTRA_DIST += %D%/container/acached-node
 EXTRA_DIST += %D%/container/acached-secret.jq
 EXTRA_DIST += %D%/container/acached-setup
+EXTRA_DIST += %D%/find-compiler
 EXTRA_DIST += %D%/guest-64k.config
 EXTRA_DIST += %D%/helm/acached/Chart.yaml
 EXTRA_DIST += %D%/helm/acached/files/acached-alerts.yml

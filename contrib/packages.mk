@@ -1,4 +1,5 @@
 # The service account, and the packages for distributions.
+EXTRA_DIST += contrib/apt-sources
 EXTRA_DIST += contrib/build-deb
 EXTRA_DIST += contrib/bundle/make-bundle
 EXTRA_DIST += contrib/bundle/install-services

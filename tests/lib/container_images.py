@@ -72,10 +72,9 @@ def suite():
                      re.M)[1]
 
 
-def archive_uri():
-    return os.environ.get("DEB_MIRROR") or (run(
-        "apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian",
-        "Created-By: Packages").split() or [PUBLIC_ARCHIVE])[0]
+def apt_sources():
+    """The sources at this machine's archives.  The main suite is the first."""
+    return run(os.path.join(TOP, "contrib", "apt-sources"), suite())
 
 
 def stage_text(name):
@@ -127,20 +126,20 @@ def image_from(name, archive):
         buildah("rm", container)
 
 
-def bootstrap(name, suites, *options):
+def bootstrap(name, sources, *options):
     with tempfile.TemporaryDirectory(dir=CACHE) as work:
         run("unshare", "--mount", "mmdebstrap", "--quiet", "--mode=root",
             "--variant=apt", "--dpkgopt=force-unsafe-io",
             *("--dpkgopt=path-exclude=/usr/share/%s/*" % d
               for d in ("doc", "info", "locale", "man")), *options,
             '--customize-hook=rm -f "$1/etc/resolv.conf" "$1/etc/hostname"',
-            suite(), work + "/root.tar",
-            *("deb %s %s main" % (archive_uri(), s) for s in suites))
+            suite(), work + "/root.tar", sources)
         image_from(name, work + "/root.tar")
 
 
 def create_base(name):
-    bootstrap(name, [suite()], "--customize-hook=echo deb %s %s main "
+    bootstrap(name, apt_sources().splitlines()[0],
+              "--customize-hook=echo deb %s %s main "
               '>"$1/etc/apt/sources.list"' % (PUBLIC_ARCHIVE, suite()))
 
 
@@ -150,7 +149,7 @@ def create_offline_base(name):
     backports = suite() == "bookworm"
     fetch = 'chroot "$1" apt-get -qq --download-only --no-install-recommends '
     bootstrap(
-        name, [suite()] + ["bookworm-backports"] * backports,
+        name, apt_sources(),
         "--skip=cleanup/apt", '--aptopt=Acquire::Retries "0"',
         *("--customize-hook=" + fetch + "satisfy " +
           shlex.join(dependencies_of(stage))
@@ -169,7 +168,7 @@ def bud(name, context, *options, **arguments):
 def create_libraries(name):
     """This machine's archive is named only while the stage runs."""
     with tempfile.NamedTemporaryFile("w") as sources:
-        print("deb", archive_uri(), suite(), "main", file=sources, flush=True)
+        print(apt_sources(), file=sources, flush=True)
         os.chmod(sources.name, 0o644)
         with small_context() as context:
             bud(name, context, "--target=libraries",

@@ -126,7 +126,7 @@ def build_for_arm64(directory, *targets):
     for argv in (["autoreconf", "--install"],
                  ["./configure", "--quiet", "--host=aarch64-linux-gnu",
                   "--enable-werror", "CFLAGS=-O1", "PKG_CONFIG=pkg-config",
-                  "CC=aarch64-linux-gnu-gcc --sysroot=%s" % root],
+                  "CC=clang-22 --target=aarch64-linux-gnu --sysroot=%s" % root],
                  ["make", "--silent", "-j2", *targets]):
         subprocess.run(["nice", *argv], cwd=directory, env=env, check=True)
 

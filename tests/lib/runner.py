@@ -22,6 +22,7 @@ import tempfile
 import threading
 import time
 
+import compilers
 import lanes
 import outcomes
 import selection
@@ -260,9 +261,9 @@ def update_mirror():
 
 
 def compiler(name):
-    cc = "gcc" if name != "fuzzers" else \
-        "clang-14" if shutil.which("clang-14") else "clang"
-    return ("ccache " if shutil.which("ccache") else "") + cc
+    cc = "clang-22" if name == "fuzzers" else compilers.find()
+    is_cached = shutil.which("ccache") and "ccache" not in cc
+    return "ccache " + cc if is_cached else cc
 
 
 def has_library(name):
@@ -596,12 +597,12 @@ class Run:
         files = [f for f in source_files() if re.match(
             r"(src|include|tests|examples)/.*\.[ch]$", f)]
         log = os.path.join(BUILD, "log", "format")
-        if not shutil.which("clang-format-14"):
-            self.results.add("SKIP", "format", "clang-format-14 is not "
+        if not shutil.which("clang-format-22"):
+            self.results.add("SKIP", "format", "clang-format-22 is not "
                              "installed; other versions format differently")
             return
-        bad = quietly(["clang-format-14", "--dry-run", "-Werror"] + files, log)
-        self.results.add("FAIL" if bad else "PASS", "format: clang-format-14")
+        bad = quietly(["clang-format-22", "--dry-run", "-Werror"] + files, log)
+        self.results.add("FAIL" if bad else "PASS", "format: clang-format-22")
         if bad:
             show_tail(log)
 

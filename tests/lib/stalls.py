@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 
+import compilers
 from process import tied
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stalls.c")
@@ -23,8 +24,8 @@ def main(argv):
         print(__doc__.strip())
         return 0 if argv else 2
     with tempfile.NamedTemporaryFile(suffix=".so") as library:
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library.name,
-                        SOURCE], check=True)
+        subprocess.run([*compilers.c23(), "-O2", "-shared", "-fPIC", "-o",
+                        library.name, SOURCE], check=True)
         os.chmod(library.name, 0o755)  # Some roles run as other users.
         status = subprocess.call(
             tied(argv), env=dict(os.environ, LD_PRELOAD=library.name))

@@ -10,6 +10,8 @@ import subprocess
 import threading
 import time
 
+import compilers
+
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)),
                       "slow_clock.c")
 LONGEST_RUN_S = 86400
@@ -25,8 +27,8 @@ def environment(directory, factor):
         return {}
     library = os.path.join(directory, "slow_clock.so")
     if not os.path.exists(library):
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, SOURCE,
-                        "-ldl"], check=True)
+        subprocess.run([*compilers.c23(), "-O2", "-shared", "-fPIC", "-o",
+                        library, SOURCE, "-ldl"], check=True)
         os.chmod(library, 0o755)
     return {"LD_PRELOAD": library, "SLOW_FACTOR": str(factor),
             "SLOW_UNTIL": str(int(time.monotonic()) + LONGEST_RUN_S)}

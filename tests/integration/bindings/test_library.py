@@ -17,6 +17,7 @@ import pytest
 
 import acached
 import data
+import compilers
 import library
 from acached import wait_for
 from exposure import content
@@ -142,8 +143,8 @@ def test_a_path_below_a_mountpoint_needs_no_configuration(served, installed):
 @pytest.fixture(scope="module")
 def threads(installed, tmp_path_factory):
     made = str(tmp_path_factory.mktemp("threads") / "threads")
-    installed.run("cc", *WARNINGS, "-o", made, THREADS, "-pthread", "-ldl",
-                  *installed.flags("--cflags", "--libs"))
+    installed.run(*compilers.c23(), *WARNINGS, "-o", made, THREADS, "-pthread",
+                  "-ldl", *installed.flags("--cflags", "--libs"))
     return made
 
 
@@ -388,6 +389,7 @@ def test_an_unreachable_cluster_is_waited_for_up_to_wait_ms(served, opened):
 # Forks before the library is used, so each child initializes it from scratch.
 AT_THE_LIMIT = """
 import os, resource, sys
+import compilers
 import library
 resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
 library.Library(sys.argv[1])

@@ -8,6 +8,7 @@ import subprocess
 import sys
 
 import acached
+import compilers
 import library
 import pytest
 import s3_gateway
@@ -20,8 +21,9 @@ LIB = os.path.dirname(acached.__file__)
 def without(tmp_path_factory):
     """without("NAME ...") returns the variables that hide those algorithms."""
     top = tmp_path_factory.mktemp("openssl")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", top / "partial.so",
-                    LIB + "/partial_provider.c", "-lcrypto"], check=True)
+    subprocess.run([*compilers.c23(), "-shared", "-fPIC", "-o",
+                    top / "partial.so", LIB + "/partial_provider.c",
+                    "-lcrypto"], check=True)
     (top / "conf").write_text(
         "openssl_conf=init\n[init]\nproviders=all\n[all]\npartial=partial\n"
         "[partial]\nmodule=%s/partial.so\nactivate=1\n" % top)

@@ -379,8 +379,8 @@ def test_stalls_follow_both_kinds_of_ready_message():
 
 
 def test_a_file_formatted_otherwise_is_seen(workdir, monkeypatch):
-    if not shutil.which("clang-format-14"):
-        pytest.skip("no clang-format-14")
+    if not shutil.which("clang-format-22"):
+        pytest.skip("no clang-format-22")
     shutil.copy(os.path.join(runner.TOP, ".clang-format"), workdir)
     monkeypatch.setattr(runner, "BUILD", workdir)
     file = os.path.join(workdir, "a.c")

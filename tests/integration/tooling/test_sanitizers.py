@@ -8,6 +8,7 @@ import sys
 import pytest
 
 import acached
+import compilers
 
 PROGRAM = r"""
 #include <assert.h>
@@ -55,7 +56,8 @@ def test_a_report_fails_the_test_that_caused_it(tmp_path, sanitizer, faults):
     with open(os.path.join(acached.TOP, "contrib/m4/sanitizers.m4")) as f:
         flags = re.search(r'enable_%s" = yes\],\s*\[SAN_FLAGS="(.*?)"' %
                           sanitizer, f.read())[1].split()
-    subprocess.run(["gcc", *flags, "-pthread", "-o", "program", "-xc", "-"],
+    subprocess.run([*compilers.c23(), *flags, "-pthread", "-o", "program",
+                    "-xc", "-"],
                    input=PROGRAM, text=True, cwd=tmp_path, check=True)
     (tmp_path / "test_faults.py").write_text(TESTS % [*faults, "none"])
     out = subprocess.run(

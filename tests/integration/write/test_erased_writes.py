@@ -12,6 +12,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 import acached
+import compilers
 import kernels
 import pytest
 from acached import wait_for
@@ -29,8 +30,8 @@ def shared(program):
     c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     library = os.path.join(c.dir, "late_size.so")
     try:
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, SOURCE],
-                       check=True)
+        subprocess.run([*compilers.c23(), "-shared", "-fPIC", "-o", library,
+                        SOURCE], check=True)
         nodes = c.start_writable_nodes(1, 1)[1]
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("LD_PRELOAD", library, prepend=" ")
