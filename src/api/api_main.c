@@ -101,18 +101,18 @@ static void exit_process(void)
 
 /* Shutdown has parallel tasks.  One releases the leases, and one for each loop
  * waits for its requests and then for its writers. */
-static void on_stopped(void *api ATTR_UNUSED)
+static void on_stopped(void *)
 {
 	if (--process.stops_pending == 0)
 		exit_process();
 }
 
-static void on_stop_timeout(struct timer *t ATTR_UNUSED)
+static void on_stop_timeout(struct timer *)
 {
 	exit_process();
 }
 
-static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
+static void on_signal(void *owner, int fd, unsigned)
 {
 	struct api_process *p = owner;
 	const int number = role_next_signal(fd);
@@ -375,8 +375,7 @@ static void on_admission_timeout(struct timer *t)
 	say_ready(p);
 }
 
-static void on_admission(struct cluster_call *call, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_admission(struct cluster_call *call, int code, const void *)
 {
 	struct api_process *p =
 		container_of(call, struct api_process, admission);

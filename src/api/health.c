@@ -15,8 +15,7 @@ enum { POLL_MS = 1000, OVERDUE_MS = 3000 };
 
 static void health_poll(struct timer *t);
 
-static void on_health_reply(struct cluster_call *call, int code,
-			    const void *reply ATTR_UNUSED)
+static void on_health_reply(struct cluster_call *call, int code, const void *)
 {
 	struct api_health *h = container_of(call, struct api_health, call);
 

@@ -1,7 +1,6 @@
 /* What code outside the driver knows of hf:// mounts. */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 /* `fs mount` takes these options from its environment. */

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #define KEPT_PREFIX  ".recovered-"

@@ -7,7 +7,6 @@
 
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Judged by the name, so that a key nobody has thought of is sealed too:

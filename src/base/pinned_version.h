@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <string.h>
 
 #define PINNED_SEPARATOR '\n'

@@ -69,7 +69,7 @@ const struct cli_command *cli_find_subcommand(const struct cli_command *parent,
 	return NULL;
 }
 
-int cmd_parent(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_parent(struct cli *cli, int, char **argv)
 {
 	return cli_misuse(cli, "no such subcommand: \"%s\"", argv[0]);
 }

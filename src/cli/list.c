@@ -345,8 +345,7 @@ struct second_walk {
 };
 
 /* A renamed entry has a ctime of its own. */
-static int on_second_visit(void *arg, const struct dirent *e,
-			   const char *path ATTR_UNUSED)
+static int on_second_visit(void *arg, const struct dirent *e, const char *)
 {
 	struct second_walk *s = arg;
 

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* This file in the state directory of a job or mount describes it; see
  * cache_describe_job().  Other releases read it too. */

@@ -106,7 +106,7 @@ static void on_signal(int number)
 	raise(number);
 }
 
-static void on_key(void *owner ATTR_UNUSED, int fd, unsigned events ATTR_UNUSED)
+static void on_key(void *, int fd, unsigned)
 {
 	char key;
 	const ssize_t n = read(fd, &key, 1);

@@ -3,7 +3,6 @@
 
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "runtime/loop/loop.h"

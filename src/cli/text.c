@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <grp.h>
 #include <pwd.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -33,9 +34,9 @@ int text_parse_size(const char *s, uint64_t *out)
 	}
 	if (*end == 'B' || *end == 'b')
 		end++;
-	if (errno || *end || n > UINT64_MAX >> shift)
+	if (errno || *end || ckd_mul(&n, n, UINT64_C(1) << shift))
 		return -EINVAL;
-	*out = n << shift;
+	*out = n;
 	return 0;
 }
 

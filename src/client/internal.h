@@ -26,7 +26,7 @@ struct draft_uses {
 	struct draft_use {
 		uint32_t worker;
 		uint64_t draft;
-	} * at;
+	} *at;
 	size_t n, room;
 };
 

@@ -3,7 +3,6 @@
 
 #include "cluster/replicas.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "base/mem.h"

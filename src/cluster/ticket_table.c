@@ -27,8 +27,8 @@ struct ticket_memory {
 	} buckets[][WAYS];
 };
 
-_Static_assert(sizeof(struct ticket_entry) == TICKET_ENTRY_BYTES,
-	       "the next process must understand the entries");
+static_assert(sizeof(struct ticket_entry) == TICKET_ENTRY_BYTES,
+	      "the next process must understand the entries");
 
 struct ticket_table {
 	atomic_uint refs;

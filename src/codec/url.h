@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 bool url_is_https(const char *url);
 /* Returns whether the URL begins with http:// or https://. */
 bool url_is_web(const char *url);

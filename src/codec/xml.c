@@ -68,7 +68,7 @@ static void on_text(void *reader, const char *text, int len)
 		text_addn(&r->text, text, (size_t)len);
 }
 
-static void on_end(void *reader, const char *name ATTR_UNUSED)
+static void on_end(void *reader, const char *)
 {
 	struct xml_reader *r = reader;
 	struct xml_element e = {
@@ -88,9 +88,8 @@ static void on_end(void *reader, const char *name ATTR_UNUSED)
 	r->leaf = false;
 }
 
-static void on_doctype(void *reader, const char *name ATTR_UNUSED,
-		       const char *system_id ATTR_UNUSED,
-		       const char *public_id ATTR_UNUSED, int declares)
+static void on_doctype(void *reader, const char *, const char *, const char *,
+		       int declares)
 {
 	if (declares)
 		xml_refuse(reader, "declarations in a DOCTYPE are not allowed");

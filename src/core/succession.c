@@ -18,8 +18,8 @@ enum {
 	BETTER_BY = 4,
 };
 
-_Static_assert(WINDOW_PAUSED_MS / PAUSE_MIN_MS <= PAUSES_KEPT,
-	       "the shortest pauses can reach the limit");
+static_assert(WINDOW_PAUSED_MS / PAUSE_MIN_MS <= PAUSES_KEPT,
+	      "the shortest pauses can reach the limit");
 
 /* ---- pauses ---- */
 

@@ -53,7 +53,7 @@ static enum metric csi_call_metric(const char *method, bool ok)
 {
 #define ROW(name)                                                         \
 	{                                                                 \
-#name, METRIC_csi_##name##_ok, METRIC_csi_##name##_failed \
+		#name, METRIC_csi_##name##_ok, METRIC_csi_##name##_failed \
 	}
 	static const struct {
 		const char *method;

@@ -7,7 +7,7 @@
 enum { MAX_NAME_LENGTH = 63 };
 
 static void csi_get_plugin_info(void *owner, struct grpc_call *call,
-				const void *request ATTR_UNUSED)
+				const void *)
 {
 	const struct csi_driver *d = owner;
 	Csi__GetPluginInfoResponse r = CSI__GET_PLUGIN_INFO_RESPONSE__INIT;
@@ -17,9 +17,8 @@ static void csi_get_plugin_info(void *owner, struct grpc_call *call,
 	grpc_reply(call, &r.base);
 }
 
-static void csi_get_plugin_capabilities(void *owner ATTR_UNUSED,
-					struct grpc_call *call,
-					const void *request ATTR_UNUSED)
+static void csi_get_plugin_capabilities(void *, struct grpc_call *call,
+					const void *)
 {
 	Csi__GetPluginCapabilitiesResponse r =
 		CSI__GET_PLUGIN_CAPABILITIES_RESPONSE__INIT;
@@ -40,8 +39,7 @@ static void csi_get_plugin_capabilities(void *owner ATTR_UNUSED,
 
 /* The answer does not depend on the cluster, because restarting the driver
  * would not bring a cluster back. */
-static void csi_probe(void *owner ATTR_UNUSED, struct grpc_call *call,
-		      const void *request ATTR_UNUSED)
+static void csi_probe(void *, struct grpc_call *call, const void *)
 {
 	Csi__ProbeResponse r = CSI__PROBE_RESPONSE__INIT;
 	Csi__BoolValue ready = CSI__BOOL_VALUE__INIT;

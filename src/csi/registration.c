@@ -79,7 +79,7 @@ static void csi_registration_retry(struct timer *t)
 }
 
 static void csi_registration_get_info(void *owner, struct grpc_call *call,
-				      const void *request ATTR_UNUSED)
+				      const void *)
 {
 	const struct csi_registration *r = owner;
 	Csi__GetInfoResponse info = CSI__GET_INFO_RESPONSE__INIT;

@@ -12,7 +12,7 @@ static int csi_standby_check(struct err *err)
 	return csi_mountpoints_check(mountpoints, err);
 }
 
-static void csi_standby_on_left(void *owner ATTR_UNUSED)
+static void csi_standby_on_left(void *)
 {
 	csi_process_exit();
 }

@@ -7,14 +7,12 @@
 #include "fuse/xattr/xattr.h"
 #include "runtime/system/held_dirs.h"
 
-static void fs_forget(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
-		      uint64_t n ATTR_UNUSED)
+static void fs_forget(fuse_req_t req, fuse_ino_t, uint64_t)
 {
 	fuse_reply_none(req);
 }
 
-static void fs_forget_multi(fuse_req_t req, size_t n ATTR_UNUSED,
-			    struct fuse_forget_data *at ATTR_UNUSED)
+static void fs_forget_multi(fuse_req_t req, size_t, struct fuse_forget_data *)
 {
 	fuse_reply_none(req);
 }

@@ -96,7 +96,7 @@ static void fail(const char *what, const struct err *err)
 	_exit(EXIT_FAILURE);
 }
 
-static void on_left(void *fs ATTR_UNUSED)
+static void on_left(void *)
 {
 	struct pollfd device = { .fd = server.env->fuse_fd };
 
@@ -180,7 +180,7 @@ static void on_drain(struct timer *t)
 		loop_timer_start(s->loop, t, DRAIN_LOOK_MS, on_drain);
 }
 
-static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
+static void on_signal(void *owner, int fd, unsigned)
 {
 	struct server *s = owner;
 	const int number = role_next_signal(fd);
@@ -212,7 +212,7 @@ static void on_queue_empty(void *owner)
 	pages_note_drained(&fs_from(owner)->coherence);
 }
 
-static void on_ended(void *owner ATTR_UNUSED)
+static void on_ended(void *)
 {
 	server.unmounted = true;
 	watch_set(server.signals, 0);
@@ -281,7 +281,7 @@ static void start_client(struct server *s)
 	s->fs_options.env.client = s->client;
 }
 
-static void on_writes_asked(void *owner, int fd, unsigned events ATTR_UNUSED)
+static void on_writes_asked(void *owner, int fd, unsigned)
 {
 	const struct server *s = owner;
 	const struct list *all = &s->fs.view.nodes.all;
@@ -494,8 +494,7 @@ static void ask_master(struct server *s)
 }
 
 /* Whether a master takes us at all. */
-static void on_master(struct cluster_call *call, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_master(struct cluster_call *call, int code, const void *)
 {
 	struct server *s = container_of(call, struct server, call);
 	static const char refused[] = "the masters refuse this mountpoint";
@@ -524,8 +523,7 @@ static void on_no_master(struct timer *t)
 	start_session(s);
 }
 
-static enum http_state probe_state(void *owner ATTR_UNUSED,
-				   struct err *why ATTR_UNUSED)
+static enum http_state probe_state(void *, struct err *)
 {
 	if (server.unmounted || role_phase() > ROLE_SERVING)
 		return HTTP_DRAINING;

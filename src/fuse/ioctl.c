@@ -74,7 +74,7 @@ static void worker_answer(struct request *r, const void *reply)
 	ask_next_worker(r);
 }
 
-static void worker_fail(struct request *r, int code ATTR_UNUSED)
+static void worker_fail(struct request *r, int)
 {
 	ask_next_worker(r);
 }
@@ -162,9 +162,9 @@ static bool ioctl_serve_dir(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 	return true;
 }
 
-void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
-	      void *arg ATTR_UNUSED, struct fuse_file_info *fi ATTR_UNUSED,
-	      unsigned flags, const void *in, size_t in_size, size_t out_size)
+void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *,
+	      struct fuse_file_info *, unsigned flags, const void *in,
+	      size_t in_size, size_t out_size)
 {
 	static const struct request_ops ops = {
 		"ioctl",

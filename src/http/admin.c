@@ -216,7 +216,7 @@ static void serve_readyz(void *server, struct http_exchange *ex)
 	admin_serve(server, ex, PAGE_READYZ);
 }
 
-static void serve_metrics(void *server ATTR_UNUSED, struct http_exchange *ex)
+static void serve_metrics(void *, struct http_exchange *ex)
 {
 	char *text = metrics_public_text();
 

@@ -51,9 +51,7 @@ static struct http_certificate *shared;
 /* ---- parsing ---- */
 
 /* Without this callback, OpenSSL would prompt on the terminal. */
-static int certificate_no_password(char *buf ATTR_UNUSED, int size ATTR_UNUSED,
-				   int writing ATTR_UNUSED,
-				   void *arg ATTR_UNUSED)
+static int certificate_no_password(char *, int, int, void *)
 {
 	return -1;
 }

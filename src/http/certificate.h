@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "runtime/config/config.h"
 
 struct http_certificate;

@@ -267,11 +267,8 @@ static bool answers_before_body(const struct http_exchange *ex)
 		strtoull(length, NULL, 10) > DROP_UPLOAD);
 }
 
-enum MHD_Result http_on_request(void *http ATTR_UNUSED,
-				struct MHD_Connection *conn,
-				const char *path ATTR_UNUSED,
-				const char *method,
-				const char *version ATTR_UNUSED,
+enum MHD_Result http_on_request(void *, struct MHD_Connection *conn,
+				const char *, const char *method, const char *,
 				const char *data, size_t *len, void **state)
 {
 	struct http_exchange *ex = *state;
@@ -517,8 +514,7 @@ void http_answer_file(struct http_exchange *ex, unsigned status,
 
 /* MHD requests up to `max` bytes of the response at `to`.  It passes the same
  * buffer until we return some data. */
-static ssize_t on_response_buffer(void *owner, uint64_t at ATTR_UNUSED,
-				  char *to, size_t max)
+static ssize_t on_response_buffer(void *owner, uint64_t, char *to, size_t max)
 {
 	struct http_exchange *ex = owner;
 

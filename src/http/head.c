@@ -43,7 +43,7 @@ static void add_pair(struct head_copy *c, struct http_pair pair)
 		*c->pair++ = pair;
 }
 
-static enum MHD_Result on_pair(void *owner, enum MHD_ValueKind kind ATTR_UNUSED,
+static enum MHD_Result on_pair(void *owner, enum MHD_ValueKind,
 			       const char *name, size_t name_len,
 			       const char *value, size_t value_len)
 {

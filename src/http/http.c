@@ -104,8 +104,7 @@ void http_wake(struct http *h)
 	loop_timer_start(h->loop, &h->timer, 0, on_timer);
 }
 
-static void on_ready(void *owner, int fd ATTR_UNUSED,
-		     unsigned events ATTR_UNUSED)
+static void on_ready(void *owner, int, unsigned)
 {
 	run(owner);
 }

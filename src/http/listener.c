@@ -134,8 +134,7 @@ static void on_pause_over(struct timer *t)
 		  WATCH_READ);
 }
 
-static void on_readable(void *owner, int fd ATTR_UNUSED,
-			unsigned events ATTR_UNUSED)
+static void on_readable(void *owner, int, unsigned)
 {
 	struct http_listener *l = owner;
 	int rv, n = 0;

@@ -1,7 +1,6 @@
 #include "http/strict.h"
 
 #include <microhttpd.h>
-#include <stdbool.h>
 #include <string.h>
 #include <strings.h>
 

@@ -233,8 +233,7 @@ static void tunnel_run(struct http_tunnel *t)
 	watch_set(t->inner_watch, t->inner_events);
 }
 
-static void tunnel_on_ready(void *owner, int fd ATTR_UNUSED,
-			    unsigned events ATTR_UNUSED)
+static void tunnel_on_ready(void *owner, int, unsigned)
 {
 	tunnel_run(owner);
 }

@@ -17,7 +17,7 @@
 #include "launch/local_disk.h"
 #include "runtime/system/mountinfo.h"
 
-#define DISK_TYPES      "@(ext[234]|xfs|btrfs|f2fs|zfs|bcachefs|jfs|nilfs2|reiserfs)"
+#define DISK_TYPES "@(ext[234]|xfs|btrfs|f2fs|zfs|bcachefs|jfs|nilfs2|reiserfs)"
 #define HARMLESS_TYPES  "@(overlay|?(dev)tmpfs|ramfs|rootfs|squashfs|erofs)"
 #define NETWORK_DEVICES "/dev/@(nbd|rbd|drbd)*"
 

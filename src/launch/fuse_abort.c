@@ -34,7 +34,7 @@ static int fusectl_mount_in_child(void *root)
 /* Before Linux 5.2, a mount is detached only when its namespace has ended. */
 static int fusectl_mount_in_namespace(void)
 {
-	_Alignas(16) char stack[32 << 10];
+	alignas(16) char stack[32 << 10];
 	int root = -1;
 	const pid_t pid = clone(
 		fusectl_mount_in_child, stack + sizeof(stack),

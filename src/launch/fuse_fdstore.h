@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "launch/fuse_mount.h"
 
 /* Stores m->fd and `memory_fd`.  Call it after fuse_mount_attach(). */

@@ -542,10 +542,10 @@ static char *user_options(const struct fuse_mount *m)
 static pid_t run_fusermount(const struct fuse_mount *m, int sock, int said)
 {
 	char *options = user_options(m);
-	char *const argv[] = { (char *)(uintptr_t) "fusermount3",
-			       (char *)(uintptr_t) "-o",
+	char *const argv[] = { (char *)(uintptr_t)"fusermount3",
+			       (char *)(uintptr_t)"-o",
 			       options,
-			       (char *)(uintptr_t) "--",
+			       (char *)(uintptr_t)"--",
 			       m->point,
 			       NULL };
 	const struct spawn s = { .program = "fusermount3",
@@ -669,10 +669,10 @@ static int detach_as_user(const struct fuse_mount *m, bool lazy,
 			  struct err *err)
 {
 	const int said = memfd_create("said", MFD_CLOEXEC);
-	char *const argv[] = { (char *)(uintptr_t) "fusermount3",
-			       (char *)(uintptr_t) "-u",
+	char *const argv[] = { (char *)(uintptr_t)"fusermount3",
+			       (char *)(uintptr_t)"-u",
 			       (char *)(uintptr_t)(lazy ? "-z" : "-u"),
-			       (char *)(uintptr_t) "--",
+			       (char *)(uintptr_t)"--",
 			       m->point,
 			       NULL };
 	const struct spawn s = { .program = "fusermount3",

@@ -88,9 +88,8 @@ void launch_prepare_child(const struct launch *l, struct supervised *child,
 			  enum launch_variant variant)
 {
 	/* By the number of descriptors that the role itself inherits. */
-	static const char *const extra[] = {
-		[1] = "/proc/self/fd/5", [3] = "/proc/self/fd/7"
-	};
+	static const char *const extra[] = { [1] = "/proc/self/fd/5",
+					     [3] = "/proc/self/fd/7" };
 	char *log = l->c->background ? launch_log_file(l, child->name) : NULL;
 	struct command c = *l->c;
 	unsigned i, n = 1;

@@ -392,7 +392,7 @@ bool process_is_init(void)
 	return getpid() == 1;
 }
 
-static void exit_at_once(int signal ATTR_UNUSED)
+static void exit_at_once(int)
 {
 	_exit(0);
 }

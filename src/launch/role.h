@@ -8,7 +8,6 @@
 #pragma once
 
 #include <signal.h>
-#include <stdbool.h>
 
 #include "runtime/config/config.h"
 
@@ -69,7 +68,7 @@ enum role_phase role_phase(void);
 
 /* _exit() for a role that has been signalled.  Calls the hook first, with which
  * a role without a supervisor executes its successor. */
-_Noreturn void role_exit(int status);
+[[noreturn]] void role_exit(int status);
 void role_set_exit_hook(void (*hook)(void *owner), void *owner);
 
 /* Before role_ready(): a sentence for who starts us, of what is missing and may

@@ -65,7 +65,7 @@ static void send_notification(const char *state, int fd)
 	struct sockaddr_un to = { .sun_family = AF_UNIX };
 	const size_t len = path ? strlen(path) : 0;
 	struct iovec iov = { (void *)(uintptr_t)state, strlen(state) };
-	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = { 0 };
+	alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))] = { 0 };
 	struct msghdr msg = { .msg_name = &to,
 			      .msg_iov = &iov,
 			      .msg_iovlen = 1 };

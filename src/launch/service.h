@@ -10,8 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /*
  * Closes all inherited descriptors above 2 except those that systemd passed, so
  * that we do not hold a lock or pipe of the parent process.  Also removes

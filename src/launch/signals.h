@@ -12,7 +12,6 @@
 #pragma once
 
 #include <signal.h>
-#include <stdbool.h>
 
 /* From the parent, it means SIGTERM.  Real-time signals are queued, so a
  * pending one from another sender cannot swallow it.  It is always blocked. */

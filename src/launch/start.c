@@ -321,7 +321,7 @@ static void on_ready(void *owner, const char *addresses)
 	process_ready(addresses);
 }
 
-static void on_warning(void *owner ATTR_UNUSED, const char *what)
+static void on_warning(void *, const char *what)
 {
 	process_warn(what);
 }

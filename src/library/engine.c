@@ -211,7 +211,7 @@ static ssize_t run(struct task *t)
 	return 0;
 }
 
-static void on_ended(struct task *t ATTR_UNUSED)
+static void on_ended(struct task *)
 {
 }
 

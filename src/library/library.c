@@ -48,7 +48,7 @@ struct mountpoint_snapshot {
 
 /* ---- errors ---- */
 
-static __thread struct err last;
+static thread_local struct err last;
 
 const char *acached_error(void)
 {

@@ -19,7 +19,7 @@ struct acached_list {
 	struct list_item {
 		char *name;
 		struct attr attr; /* do not use `version` and `target` */
-	} * at;
+	} *at;
 	size_t n, next;
 	char *names;
 	bool more;

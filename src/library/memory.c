@@ -14,9 +14,9 @@
 
 /* The header that precedes each buffer. */
 struct pool_block {
-	_Alignas(ALIGNMENT) struct list peers; /* free, in one size class */
-	struct list age;                       /* all free ones, oldest first */
-	size_t size;                           /* including this header */
+	alignas(ALIGNMENT) struct list peers; /* free, in one size class */
+	struct list age;                      /* all free ones, oldest first */
+	size_t size;                          /* including this header */
 };
 
 static struct mutex mutex = { PTHREAD_MUTEX_INITIALIZER };

@@ -446,12 +446,12 @@ void path_cache_cancel(struct path_lookup *l)
 
 /* ---- the session ---- */
 
-static bool on_changed(void *owner ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+static bool on_changed(void *, uint64_t)
 {
 	return true;
 }
 
-static void on_relisted(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static void on_relisted(void *, uint64_t)
 {
 }
 

@@ -211,8 +211,7 @@ static void describe_upgrade(struct audited_call *d, const void *request)
 		d->operation = NULL;
 }
 
-static void describe_backup(struct audited_call *d ATTR_UNUSED,
-			    const void *request ATTR_UNUSED)
+static void describe_backup(struct audited_call *, const void *)
 {
 }
 

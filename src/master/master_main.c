@@ -105,7 +105,7 @@ struct process {
 	int status;
 };
 
-static uint64_t wall_ms(void *owner ATTR_UNUSED)
+static uint64_t wall_ms(void *)
 {
 	return clock_wall_ms();
 }
@@ -188,7 +188,7 @@ static void begin_to_restart(struct process *p)
 	on_finish_poll(&p->restart);
 }
 
-static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
+static void on_signal(void *owner, int fd, unsigned)
 {
 	const int number = role_next_signal(fd);
 	struct process *p = owner;
@@ -212,7 +212,7 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 		stop(p, EXIT_SUCCESS);
 }
 
-static void on_broken(void *owner ATTR_UNUSED, const struct err *err)
+static void on_broken(void *, const struct err *err)
 {
 	log_error("master cannot continue", "error=\"%s\"", err->msg);
 	log_drain();
@@ -371,7 +371,7 @@ static ssize_t run_ufs_loop(struct task *t)
 	return 0;
 }
 
-static void on_nothing(struct task *t ATTR_UNUSED)
+static void on_nothing(struct task *)
 {
 }
 
@@ -389,7 +389,7 @@ static int open_signals(struct process *p, struct err *err)
 }
 
 /* Nobody is served while a turn lasts. */
-static void on_turn(void *owner ATTR_UNUSED, uint64_t wall_us, uint64_t cpu_us)
+static void on_turn(void *, uint64_t wall_us, uint64_t cpu_us)
 {
 	metric_observe_us(METRIC_turn_us, wall_us);
 	metric_observe_us(METRIC_turn_cpu_us, cpu_us);

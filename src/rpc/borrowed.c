@@ -32,7 +32,7 @@ struct frame_tail {
 };
 
 /* Nothing is left to do that would justify waking the caller's loop. */
-static void borrowed_on_release(struct connection_write *w ATTR_UNUSED)
+static void borrowed_on_release(struct connection_write *)
 {
 }
 
@@ -47,7 +47,7 @@ static void borrowed_on_sent(void *owner)
 	free(b);
 }
 
-static void tail_on_sent(struct connection_write *w, int code ATTR_UNUSED)
+static void tail_on_sent(struct connection_write *w, int)
 {
 	free(container_of(w, struct frame_tail, write));
 }
@@ -77,7 +77,7 @@ static void borrowed_fill_slot(struct borrowed *b)
 }
 
 static enum write_opening borrowed_on_open(struct connection_write *w,
-					   struct loop *loop ATTR_UNUSED)
+					   struct loop *)
 {
 	struct borrowed *b = container_of(w, struct out, write)->owner;
 

@@ -205,7 +205,7 @@ static void dial_attempt_failed(const struct dial_attempt *a, int code)
 	d->next_ms = 0;
 }
 
-static void dial_on_connected(void *owner, int fd, unsigned events ATTR_UNUSED)
+static void dial_on_connected(void *owner, int fd, unsigned)
 {
 	struct dial_attempt *a = owner;
 	struct dial *d = a->dial;

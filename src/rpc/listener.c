@@ -83,8 +83,7 @@ static void listener_accept_failed(struct listener_sockets *l)
 			 listener_on_pause_over);
 }
 
-static void listener_on_acceptable(void *owner, int fd,
-				   unsigned events ATTR_UNUSED)
+static void listener_on_acceptable(void *owner, int fd, unsigned)
 {
 	struct listener_sockets *l = owner;
 	int accepted;

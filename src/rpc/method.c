@@ -55,7 +55,7 @@ WORKER_NOTICES(NOTICE_FUNCTION)
 	},
 #define CALL_ROW(num, call, req, rep) ROW_AT(num, num, call)
 #define PROCESS_ROW(num, call, req, rep) \
-	ROW_AT((num)-PROCESS_CALLS_FROM, num, call)
+	ROW_AT((num) - PROCESS_CALLS_FROM, num, call)
 
 const struct rpc_method rpc_master_methods[] = { MASTER_CALLS(CALL_ROW) };
 const struct rpc_method rpc_worker_methods[] = { WORKER_CALLS(CALL_ROW) };

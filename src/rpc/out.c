@@ -59,7 +59,7 @@ static int out_append(void *data, const char *bytes, size_t len)
 	return 0;
 }
 
-static void on_sent(struct connection_write *w, int code ATTR_UNUSED)
+static void on_sent(struct connection_write *w, int)
 {
 	struct out *o = container_of(w, struct out, write);
 	void (*sent)(void *owner) = o->sent;

@@ -19,8 +19,7 @@ static schema_str str_of(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
-static void serve_metrics(void *role ATTR_UNUSED, struct rpc_call *call,
-			  const void *request ATTR_UNUSED)
+static void serve_metrics(void *, struct rpc_call *call, const void *)
 {
 	char *text = metrics_text(), *addresses[UNREACHABLE_LISTED];
 	const size_t n = unreachable_list(addresses, UNREACHABLE_LISTED);
@@ -56,8 +55,7 @@ static int change_level(struct rpc_call *call,
 	return rv;
 }
 
-static void serve_log_level(void *role ATTR_UNUSED, struct rpc_call *call,
-			    const void *request)
+static void serve_log_level(void *, struct rpc_call *call, const void *request)
 {
 	const struct log_level_request *req = request;
 	struct named_text levels[LOG_MODULES_MAX + 1];
@@ -73,8 +71,7 @@ static void serve_log_level(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
-static void serve_log_lines(void *role ATTR_UNUSED, struct rpc_call *call,
-			    const void *request)
+static void serve_log_lines(void *, struct rpc_call *call, const void *request)
 {
 	const struct log_lines_request *req = request;
 	struct log_lines_reply reply = { { NULL, 0 } };
@@ -94,8 +91,7 @@ static void serve_log_lines(void *role ATTR_UNUSED, struct rpc_call *call,
 	free(text);
 }
 
-static void serve_settings(void *role ATTR_UNUSED, struct rpc_call *call,
-			   const void *request ATTR_UNUSED)
+static void serve_settings(void *, struct rpc_call *call, const void *)
 {
 	const struct config *c = config_in_use();
 	struct key_setting all[CONFIG_N_KEYS];

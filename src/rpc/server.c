@@ -438,7 +438,7 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 		       "frame type %u is not valid for a server", f->e.kind);
 }
 
-static void on_closed(void *owner, int code ATTR_UNUSED, const struct err *err)
+static void on_closed(void *owner, int, const struct err *err)
 {
 	struct rpc_session *s = owner;
 	struct list calls, *link;

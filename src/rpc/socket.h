@@ -7,7 +7,6 @@
 #pragma once
 
 #include <netdb.h>
-#include <stdbool.h>
 
 #include "base/err.h"
 #include "rpc/transport.h"

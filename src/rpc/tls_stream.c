@@ -134,8 +134,7 @@ static int tls_bio_write(BIO *bio, const char *bytes, size_t len, size_t *put)
 	return 1;
 }
 
-static long tls_bio_control(BIO *bio ATTR_UNUSED, int command,
-			    long number ATTR_UNUSED, void *pointer ATTR_UNUSED)
+static long tls_bio_control(BIO *, int command, long, void *)
 {
 	return command == BIO_CTRL_FLUSH;
 }

@@ -691,7 +691,7 @@ static int real_listen(struct transport *t, const char *address,
 	return 0;
 }
 
-static void real_unlisten(struct transport *t ATTR_UNUSED, struct listener *l)
+static void real_unlisten(struct transport *, struct listener *l)
 {
 	listener_close(l->sockets);
 	list_remove(&l->link);

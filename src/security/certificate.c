@@ -368,10 +368,7 @@ struct private_keys {
 };
 
 /* Keeps OpenSSL from prompting on the terminal. */
-static int authorities_no_password(char *buffer ATTR_UNUSED,
-				   int size ATTR_UNUSED,
-				   int writing ATTR_UNUSED,
-				   void *arg ATTR_UNUSED)
+static int authorities_no_password(char *, int, int, void *)
 {
 	return -1;
 }

@@ -87,10 +87,8 @@ static struct tls_session *tls_session_of(const SSL *ssl)
 	return SSL_get_ex_data(ssl, session_index);
 }
 
-static void tls_session_free(void *parent ATTR_UNUSED, void *session,
-			     CRYPTO_EX_DATA *data ATTR_UNUSED,
-			     int index ATTR_UNUSED, long number ATTR_UNUSED,
-			     void *arg ATTR_UNUSED)
+static void tls_session_free(void *, void *session, CRYPTO_EX_DATA *, int, long,
+			     void *)
 {
 	struct tls_session *s = session;
 
@@ -99,11 +97,8 @@ static void tls_session_free(void *parent ATTR_UNUSED, void *session,
 	free(s);
 }
 
-static int tls_add_extension(SSL *ssl, unsigned type ATTR_UNUSED,
-			     unsigned context ATTR_UNUSED, const uint8_t **out,
-			     size_t *len, X509 *x ATTR_UNUSED,
-			     size_t depth ATTR_UNUSED, int *alert ATTR_UNUSED,
-			     void *arg ATTR_UNUSED)
+static int tls_add_extension(SSL *ssl, unsigned, unsigned, const uint8_t **out,
+			     size_t *len, X509 *, size_t, int *, void *)
 {
 	struct tls_session *s = tls_session_of(ssl);
 	struct credential *c = s->credential;
@@ -122,11 +117,8 @@ static int tls_add_extension(SSL *ssl, unsigned type ATTR_UNUSED,
 	return 1;
 }
 
-static int tls_parse_extension(SSL *ssl, unsigned type ATTR_UNUSED,
-			       unsigned context ATTR_UNUSED, const uint8_t *in,
-			       size_t len, X509 *x ATTR_UNUSED,
-			       size_t depth ATTR_UNUSED, int *alert ATTR_UNUSED,
-			       void *arg ATTR_UNUSED)
+static int tls_parse_extension(SSL *ssl, unsigned, unsigned, const uint8_t *in,
+			       size_t len, X509 *, size_t, int *, void *)
 {
 	struct tls_session *s = tls_session_of(ssl);
 	uint64_t word;
@@ -140,7 +132,7 @@ static int tls_parse_extension(SSL *ssl, unsigned type ATTR_UNUSED,
 	return 1;
 }
 
-static int tls_choose_certificate(SSL *ssl, void *arg ATTR_UNUSED)
+static int tls_choose_certificate(SSL *ssl, void *)
 {
 	const struct tls_session *s = tls_session_of(ssl);
 	struct credential *c = s->credential;
@@ -159,8 +151,7 @@ static int tls_choose_certificate(SSL *ssl, void *arg ATTR_UNUSED)
 
 /* credential_verify_peer() verifies the certificate.  OpenSSL still verifies
  * that the peer has its private key. */
-static int tls_defer_verification(X509_STORE_CTX *store ATTR_UNUSED,
-				  void *arg ATTR_UNUSED)
+static int tls_defer_verification(X509_STORE_CTX *, void *)
 {
 	return 1;
 }
@@ -181,9 +172,8 @@ static SSL_SESSION *tls_psk_session(SSL *ssl, const uint8_t *psk)
 	return session;
 }
 
-static int tls_offer_psk(SSL *ssl, const EVP_MD *digest ATTR_UNUSED,
-			 const uint8_t **name, size_t *name_len,
-			 SSL_SESSION **session)
+static int tls_offer_psk(SSL *ssl, const EVP_MD *, const uint8_t **name,
+			 size_t *name_len, SSL_SESSION **session)
 {
 	const struct credential *c = tls_session_of(ssl)->credential;
 
@@ -350,8 +340,7 @@ int credential_start_tls(struct credential *c, bool server, SSL **out,
 	return 0;
 }
 
-int credential_explain_failure(struct credential *c ATTR_UNUSED, SSL *ssl,
-			       struct err *err)
+int credential_explain_failure(struct credential *, SSL *ssl, struct err *err)
 {
 	const struct tls_session *s = tls_session_of(ssl);
 	int reason;

@@ -59,8 +59,8 @@ static size_t credential_derive_ticket_keys(struct credential *c,
 	struct keyring ring;
 	size_t n;
 
-	_Static_assert(CREDENTIAL_TICKET_KEYS >= SECRET_KEYS_MAX,
-		       "each cluster key has a ticket key");
+	static_assert(CREDENTIAL_TICKET_KEYS >= SECRET_KEYS_MAX,
+		      "each cluster key has a ticket key");
 	credential_keys_locked(c, state, &ring);
 	for (n = 0; n < ring.n; n++)
 		secret_derive(ring.keys[(ring.active + n) % ring.n], "tickets",

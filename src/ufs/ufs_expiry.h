@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 struct ufs_expiry {
 	/* The storage says so, or their source has failed to issue new ones.
 	 * This stays set until the storage accepts new ones. */

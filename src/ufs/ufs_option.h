@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "ufs/ufs.h"
 
 struct ufs_options {

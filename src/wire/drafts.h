@@ -22,7 +22,6 @@
 
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* In a cluster with a mount that has SCRATCH_OPTION, this first byte marks the

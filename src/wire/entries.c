@@ -2,7 +2,6 @@
 
 #include "wire/entries.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "base/defs.h"

@@ -21,7 +21,6 @@
 
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A session expires this long after its last `renew` was sent. */

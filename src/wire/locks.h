@@ -14,7 +14,6 @@
 
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LOCKS_MAX         16384 /* per session */

@@ -66,7 +66,7 @@
 /* Lists the mounts.  Encrypted options are included only with `keys`, which
  * requires the cluster key. */
 #define MOUNTS_REQUEST(F) F(bool, keys)
-#define MOUNTS_REPLY(F)   F(mount_info_array, mounts) F(read_limit_array, limits)
+#define MOUNTS_REPLY(F) F(mount_info_array, mounts) F(read_limit_array, limits)
 
 /* Checks that the master can reach a mount's storage, by listing one key.
  * `has_names` means that the listing found one.  With `member`, the leader has

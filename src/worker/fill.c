@@ -21,7 +21,7 @@
 enum { RETRY_FIRST_MS = 4, RETRY_MS = 250, RETRIES_MAX = 10 };
 
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
-_Static_assert(FILL_PAGE == STORE_PAGE, "the bytes go to the store unchanged");
+static_assert(FILL_PAGE == STORE_PAGE, "the bytes go to the store unchanged");
 
 struct fill_call {
 	struct worker *w;
@@ -112,7 +112,7 @@ static void fill_write(struct timer *t)
 }
 
 static void fill_on_guess_settled(struct fetch_wait *wait, int code,
-				  const struct err *err ATTR_UNUSED)
+				  const struct err *)
 {
 	struct fill_call *c = container_of(wait, struct fill_call, guess);
 	const struct store_req *s = &c->store;
@@ -147,9 +147,8 @@ static void fill_begin(struct fill_call *c)
 }
 
 /* The gateway has compared the version of its response with the file's. */
-static void fill_on_mount(struct mount_wait *wait, struct open_mount *m,
-			  int code ATTR_UNUSED,
-			  const struct err *err ATTR_UNUSED)
+static void fill_on_mount(struct mount_wait *wait, struct open_mount *m, int,
+			  const struct err *)
 {
 	struct fill_call *c = container_of(wait, struct fill_call, mount);
 	const struct file *f = c->file;
@@ -188,8 +187,7 @@ static bool fill_fits(const struct fill_request *req, uint64_t length)
 	       (len % FILL_PAGE == 0 || len == length - req->offset);
 }
 
-static void fill_on_info(struct file_wait *wait, int code,
-			 const struct err *err ATTR_UNUSED)
+static void fill_on_info(struct file_wait *wait, int code, const struct err *)
 {
 	struct fill_call *c = container_of(wait, struct fill_call, info);
 	const struct worker_env *env = &c->w->env;

@@ -11,7 +11,7 @@
 #define LOG_MODULE "worker"
 #include "runtime/report/log.h"
 
-static int idle_health(void *owner ATTR_UNUSED, struct err *err)
+static int idle_health(void *, struct err *err)
 {
 	return err_set(err, -EBUSY, "another process runs the worker");
 }

@@ -161,8 +161,7 @@ static void explain_lookup_end(void *lookup)
 }
 
 /* If the lookup has failed, the history alone explains the file. */
-static void explain_on_lookup(struct file_wait *wait, int code ATTR_UNUSED,
-			      const struct err *err ATTR_UNUSED)
+static void explain_on_lookup(struct file_wait *wait, int, const struct err *)
 {
 	explain_lookup_end(container_of(wait, struct explain_lookup, wait));
 }
@@ -228,8 +227,7 @@ static schema_str_array list_replicas(const struct worker *w, char **texts)
 	return (schema_str_array){ all, n };
 }
 
-static void serve_worker_report(void *role, struct rpc_call *call,
-				const void *request ATTR_UNUSED)
+static void serve_worker_report(void *role, struct rpc_call *call, const void *)
 {
 	struct worker *w = role;
 	struct tier_numbers tiers;

@@ -54,7 +54,7 @@ static void verify_end(struct verify_op *op)
 }
 
 /* What was damaged is no more: the answer tells. */
-static void on_page(struct store_req *req, ssize_t n ATTR_UNUSED)
+static void on_page(struct store_req *req, ssize_t)
 {
 	struct verify_op *op = container_of(req, struct verify_op, store);
 

@@ -221,7 +221,7 @@ static void begin_to_restart(struct worker_process *p)
 
 /* Under a supervisor a second signal is no sign of impatience: whoever signals
  * all processes causes two. */
-static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
+static void on_signal(void *owner, int fd, unsigned)
 {
 	const int number = role_next_signal(fd);
 	struct worker_process *p = owner;

@@ -15,7 +15,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <netinet/tcp.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <sys/epoll.h>
 #include <sys/resource.h>
@@ -49,7 +48,7 @@ static void add_socket(int poller, int fd)
 }
 
 /* Blocking sockets are cheapest, and safe because the client keeps reading. */
-static _Noreturn void serve(int listener, int file)
+[[noreturn]] static void serve(int listener, int file)
 {
 	const int poller = epoll_create1(0);
 	struct epoll_event ready[MOST];

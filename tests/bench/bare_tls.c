@@ -50,7 +50,7 @@ static SSL *start_tls(int fd, bool server)
 	return ssl;
 }
 
-static _Noreturn void serve(int listener, int file)
+[[noreturn]] static void serve(int listener, int file)
 {
 	SSL *ssl = start_tls(accept(listener, NULL, NULL), true);
 	char *buf = bench_buffer(block);

@@ -50,7 +50,7 @@ struct control {
 	uint64_t last_upload_ns;
 };
 
-static inline _Noreturn void fail(const char *what)
+[[noreturn]] static inline void fail(const char *what)
 {
 	perror(what);
 	exit(1);

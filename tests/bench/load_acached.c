@@ -83,8 +83,7 @@ static struct client_operation operation_of(const struct load_operation *o)
 	return client_create(&create);
 }
 
-static void on_done(struct cluster_call *call, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *call, int code, const void *)
 {
 	struct one *one = container_of(call, struct one, call);
 

@@ -42,14 +42,13 @@ static const char *master;
 static size_t connections;
 static atomic_uint running = LOOPS;
 
-static _Noreturn void die(const char *why)
+[[noreturn]] static void die(const char *why)
 {
 	fprintf(stderr, "reconnect: %s\n", why);
 	exit(1);
 }
 
-static void on_reply(struct rpc_pending *p, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_reply(struct rpc_pending *p, int code, const void *)
 {
 	struct caller *c = container_of(p, struct call, pending)->caller;
 

@@ -19,7 +19,6 @@
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <strings.h>
 #include <sys/epoll.h>

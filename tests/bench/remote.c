@@ -68,7 +68,7 @@ void __wrap_read_request_encode(const struct read_request *req,
 	__real_read_request_encode(&own, out);
 }
 
-static _Noreturn void die(const char *why)
+[[noreturn]] static void die(const char *why)
 {
 	fprintf(stderr, "remote: %s\n", why);
 	exit(1);

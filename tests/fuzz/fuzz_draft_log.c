@@ -52,7 +52,7 @@ static void close_store(void)
 	sim_free(loop);
 }
 
-static void on_done(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_done(struct store_draft_req *, int code)
 {
 	result = code;
 }

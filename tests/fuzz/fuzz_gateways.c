@@ -70,8 +70,7 @@ bool __wrap_s3_signature_verify(void)
 
 /* ---- the cluster ---- */
 
-static void on_reply(struct cluster_call *call ATTR_UNUSED,
-		     int code ATTR_UNUSED, const void *reply ATTR_UNUSED)
+static void on_reply(struct cluster_call *, int, const void *)
 {
 	f.call_done = true;
 }
@@ -237,7 +236,7 @@ static int connect_to(const struct listener *l)
 	return fd;
 }
 
-static void on_wake(struct task *t ATTR_UNUSED)
+static void on_wake(struct task *)
 {
 	f.wake_posted = false;
 }

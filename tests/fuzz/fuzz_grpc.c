@@ -12,14 +12,12 @@
 
 enum { CHUNK_BYTES = 61 };
 
-static void echo(void *owner ATTR_UNUSED, struct grpc_call *call,
-		 const void *request)
+static void echo(void *, struct grpc_call *call, const void *request)
 {
 	grpc_reply(call, request);
 }
 
-static void refuse(void *owner ATTR_UNUSED, struct grpc_call *call,
-		   const void *request)
+static void refuse(void *, struct grpc_call *call, const void *request)
 {
 	const Csi__NodePublishVolumeRequest *r = request;
 
@@ -31,19 +29,17 @@ static void on_cancel(void *call)
 	grpc_reply(call, NULL);
 }
 
-static void hold(void *owner ATTR_UNUSED, struct grpc_call *call,
-		 const void *request ATTR_UNUSED)
+static void hold(void *, struct grpc_call *call, const void *)
 {
 	grpc_on_cancel(call, on_cancel, call);
 }
 
-static void on_result(const char *path ATTR_UNUSED, enum grpc_code code,
-		      const char *message)
+static void on_result(const char *, enum grpc_code code, const char *message)
 {
 	assert(grpc_code_name(code) && !strchr(message, '\n'));
 }
 
-static void on_output(void *owner ATTR_UNUSED)
+static void on_output(void *)
 {
 }
 

@@ -14,14 +14,13 @@ struct outcome {
 	uint32_t content; /* CRC32C of the decoded bytes */
 };
 
-static const char *field(void *owner ATTR_UNUSED, const char *name)
+static const char *field(void *, const char *name)
 {
 	return strcmp(name, "x-amz-trailer") == 0 ? "x-amz-checksum-crc32"
 						  : NULL;
 }
 
-static bool is_signed(void *owner ATTR_UNUSED, bool trailers ATTR_UNUSED,
-		      const unsigned char *sha256 ATTR_UNUSED,
+static bool is_signed(void *, bool, const unsigned char *,
 		      const char *signature)
 {
 	return signature[63] == '0';

@@ -95,8 +95,7 @@ static void run(void (*verb)(struct store *, struct store_req *, store_done_fn),
 	sim_run(loop, 0);
 }
 
-static void on_file(void *owner, uint64_t file,
-		    enum store_change change ATTR_UNUSED)
+static void on_file(void *owner, uint64_t file, enum store_change)
 {
 	*(uint64_t *)owner = file;
 }

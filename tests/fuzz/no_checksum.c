@@ -11,7 +11,7 @@
 
 uint32_t __wrap_crc32c(uint32_t crc, const void *buf, size_t len);
 
-uint32_t __wrap_crc32c(uint32_t crc ATTR_UNUSED, const void *buf, size_t len)
+uint32_t __wrap_crc32c(uint32_t, const void *buf, size_t len)
 {
 	/* Let a sanitizer see a range that the real function would overrun. */
 	if (len)

@@ -14,7 +14,7 @@ void raft_uv_set_segment_size(struct raft_io *io, size_t size);
 #define GUARD_MS    30000
 #define PADDING_MAX 8192
 
-static uint64_t wall_ms(void *owner ATTR_UNUSED)
+static uint64_t wall_ms(void *)
 {
 	return 1000000;
 }
@@ -29,9 +29,8 @@ static void on_ready(void *owner, int code, const struct err *err)
 	loop_uv_stop(j->loop);
 }
 
-static void on_applied(void *owner,
-		       const struct journal_record *record ATTR_UNUSED,
-		       const struct namespace_result *res ATTR_UNUSED)
+static void on_applied(void *owner, const struct journal_record *,
+		       const struct namespace_result *)
 {
 	struct disk_journal *j = owner;
 
@@ -49,7 +48,7 @@ static void on_broken(void *owner, const struct err *err)
 	loop_uv_stop(j->loop);
 }
 
-static void on_guard(struct timer *t ATTR_UNUSED)
+static void on_guard(struct timer *)
 {
 	fprintf(stderr, "a journal on disk: nothing happened for %d ms\n",
 		GUARD_MS);

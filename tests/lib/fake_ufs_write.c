@@ -703,7 +703,7 @@ static void fake_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	submit(u, w, done, run_remove)->h->f->numbers.removes++;
 }
 
-static void fake_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
+static void fake_cancel(struct ufs *, struct ufs_write *w)
 {
 	struct write *x = w->state;
 

@@ -117,17 +117,15 @@ static void log_call(struct fault_record *r, const char *name, const char *to,
 }
 
 static int fs_getattr(const char *path, struct stat *st,
-		      struct fuse_file_info *fi ATTR_UNUSED)
+		      struct fuse_file_info *)
 {
 	if (fstatat(backing, below(path), st, AT_SYMLINK_NOFOLLOW) < 0)
 		return -errno;
 	return 0;
 }
 
-static int fs_readdir(const char *path ATTR_UNUSED, void *buf,
-		      fuse_fill_dir_t fill, off_t offset ATTR_UNUSED,
-		      struct fuse_file_info *fi ATTR_UNUSED,
-		      enum fuse_readdir_flags flags ATTR_UNUSED)
+static int fs_readdir(const char *, void *buf, fuse_fill_dir_t fill, off_t,
+		      struct fuse_file_info *, enum fuse_readdir_flags)
 {
 	int fd = openat(backing, ".", O_RDONLY | O_DIRECTORY);
 	DIR *d = fd < 0 ? NULL : fdopendir(fd);
@@ -205,7 +203,7 @@ static int fs_link(const char *from, const char *to)
 	return 0;
 }
 
-static int fs_release(const char *path ATTR_UNUSED, struct fuse_file_info *fi)
+static int fs_release(const char *, struct fuse_file_info *fi)
 {
 	struct handle *h = (void *)(uintptr_t)fi->fh;
 
@@ -247,8 +245,7 @@ static int fs_write(const char *path, const char *buf, size_t len, off_t offset,
 	return (int)n;
 }
 
-static int fs_truncate(const char *path, off_t size,
-		       struct fuse_file_info *fi ATTR_UNUSED)
+static int fs_truncate(const char *path, off_t size, struct fuse_file_info *)
 {
 	struct fault_record r = { .call = FAULT_TRUNCATE,
 				  .file = file_of(below(path)),
@@ -283,8 +280,7 @@ static int fs_fallocate(const char *path, int mode, off_t offset, off_t len,
 	return rv;
 }
 
-static int fs_fsync(const char *path, int data ATTR_UNUSED,
-		    struct fuse_file_info *fi)
+static int fs_fsync(const char *path, int, struct fuse_file_info *fi)
 {
 	struct handle *h = (void *)(uintptr_t)fi->fh;
 	struct fault_record r = { .call = FAULT_SYNC, .file = h->file };
@@ -295,8 +291,7 @@ static int fs_fsync(const char *path, int data ATTR_UNUSED,
 	return rv;
 }
 
-static int fs_fsyncdir(const char *path, int data ATTR_UNUSED,
-		       struct fuse_file_info *fi ATTR_UNUSED)
+static int fs_fsyncdir(const char *path, int, struct fuse_file_info *)
 {
 	struct fault_record r = { .call = FAULT_SYNC_DIR };
 	int rv = wanted(FAULT_SYNC_DIR, below(path));
@@ -337,13 +332,12 @@ static int fs_unlink(const char *path)
 	return 0;
 }
 
-static int fs_chmod(const char *path, mode_t mode,
-		    struct fuse_file_info *fi ATTR_UNUSED)
+static int fs_chmod(const char *path, mode_t mode, struct fuse_file_info *)
 {
 	return fchmodat(backing, below(path), mode, 0) < 0 ? -errno : 0;
 }
 
-static int fs_statfs(const char *path ATTR_UNUSED, struct statvfs *st)
+static int fs_statfs(const char *, struct statvfs *st)
 {
 	return fstatvfs(backing, st) < 0 ? -errno : 0;
 }

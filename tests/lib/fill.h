@@ -19,7 +19,7 @@
 static struct {
 	uint64_t n; /* values handed out */
 	size_t used;
-	_Alignas(16) char room[1 << 15];
+	alignas(16) char room[1 << 15];
 } fill;
 
 static inline void fill_again(void)

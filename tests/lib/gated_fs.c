@@ -24,7 +24,7 @@ enum kind { STAT, READ, KINDS };
 static struct gate {
 	_Atomic uint32_t calls, running, most;
 	_Atomic uint32_t passes; /* Calls beyond this number are held. */
-} * gates;
+} *gates;
 
 struct call {
 	fuse_req_t req;
@@ -96,8 +96,7 @@ static void on_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
 		fuse_reply_entry(req, &e);
 }
 
-static void on_getattr(fuse_req_t req, fuse_ino_t ino,
-		       struct fuse_file_info *fi ATTR_UNUSED)
+static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *)
 {
 	const struct stat sb = stat_of(ino);
 
@@ -108,7 +107,7 @@ static void on_getattr(fuse_req_t req, fuse_ino_t ino,
 }
 
 static void on_readdir(fuse_req_t req, fuse_ino_t dir, size_t size, off_t at,
-		       struct fuse_file_info *fi ATTR_UNUSED)
+		       struct fuse_file_info *)
 {
 	char buf[1024], name[24];
 	size_t len = 0;
@@ -124,15 +123,14 @@ static void on_readdir(fuse_req_t req, fuse_ino_t dir, size_t size, off_t at,
 	fuse_reply_buf(req, buf, len);
 }
 
-static void on_open(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
-		    struct fuse_file_info *fi)
+static void on_open(fuse_req_t req, fuse_ino_t, struct fuse_file_info *fi)
 {
 	fi->direct_io = 1;
 	fuse_reply_open(req, fi);
 }
 
 static void on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t at,
-		    struct fuse_file_info *fi ATTR_UNUSED)
+		    struct fuse_file_info *)
 {
 	if (at || size < 2)
 		fuse_reply_err(req, EINVAL);

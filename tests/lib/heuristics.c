@@ -19,8 +19,7 @@
 #include "fuse/read/pager.h"
 #include "worker/readahead/sweep.h"
 
-#define WRAPS(function) \
-	__typeof__(function) __real_##function, __wrap_##function
+#define WRAPS(function) typeof(function) __real_##function, __wrap_##function
 
 WRAPS(sweep_follow);
 WRAPS(pager_watch);

@@ -8,8 +8,6 @@
 
 #pragma once
 
-#include <stdbool.h>
-
 struct loop;
 struct http_fake;
 

@@ -11,7 +11,6 @@
 #include <limits.h>
 #include <linux/fuse.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

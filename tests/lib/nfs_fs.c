@@ -22,8 +22,7 @@ static struct nfsfh *handle_of(const struct fuse_file_info *fi)
 	return (struct nfsfh *)(uintptr_t)fi->fh;
 }
 
-static void *on_init(struct fuse_conn_info *conn ATTR_UNUSED,
-		     struct fuse_config *config)
+static void *on_init(struct fuse_conn_info *, struct fuse_config *config)
 {
 	config->use_ino = 1;
 	config->attr_timeout = config->entry_timeout = 60;
@@ -31,7 +30,7 @@ static void *on_init(struct fuse_conn_info *conn ATTR_UNUSED,
 }
 
 static int on_getattr(const char *path, struct stat *sb,
-		      struct fuse_file_info *fi ATTR_UNUSED)
+		      struct fuse_file_info *)
 {
 	struct nfs_stat_64 st;
 	int rv = nfs_lstat64(nfs, path, &st);
@@ -49,10 +48,8 @@ static int on_getattr(const char *path, struct stat *sb,
 	return 0;
 }
 
-static int on_readdir(const char *path, void *buf, fuse_fill_dir_t fill,
-		      off_t offset ATTR_UNUSED,
-		      struct fuse_file_info *fi ATTR_UNUSED,
-		      enum fuse_readdir_flags flags ATTR_UNUSED)
+static int on_readdir(const char *path, void *buf, fuse_fill_dir_t fill, off_t,
+		      struct fuse_file_info *, enum fuse_readdir_flags)
 {
 	struct nfsdirent *entry;
 	struct nfsdir *dir;
@@ -76,13 +73,13 @@ static int on_open(const char *path, struct fuse_file_info *fi)
 	return rv;
 }
 
-static int on_read(const char *path ATTR_UNUSED, char *buf, size_t len,
-		   off_t offset, struct fuse_file_info *fi)
+static int on_read(const char *, char *buf, size_t len, off_t offset,
+		   struct fuse_file_info *fi)
 {
 	return nfs_pread(nfs, handle_of(fi), (uint64_t)offset, len, buf);
 }
 
-static int on_release(const char *path ATTR_UNUSED, struct fuse_file_info *fi)
+static int on_release(const char *, struct fuse_file_info *fi)
 {
 	return nfs_close(nfs, handle_of(fi));
 }

@@ -9,8 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 extern bool old_format;
 
 struct old_format_fixture {

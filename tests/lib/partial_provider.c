@@ -4,7 +4,6 @@
 #include <openssl/core_dispatch.h>
 #include <openssl/crypto.h>
 #include <openssl/provider.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -21,8 +21,7 @@
 #include "fuse/session/session.h"
 #include "lib/skip_slots.h"
 
-#define WRAPS(function) \
-	__typeof__(function) __real_##function, __wrap_##function
+#define WRAPS(function) typeof(function) __real_##function, __wrap_##function
 
 WRAPS(fuse_reply_attr);
 WRAPS(fuse_reply_entry);

@@ -136,13 +136,12 @@ struct file_offer {
 	void (*sent)(void *owner);
 };
 
-static enum write_opening on_file_open(struct rpc_offer *offer ATTR_UNUSED,
-				       struct loop *loop ATTR_UNUSED)
+static enum write_opening on_file_open(struct rpc_offer *, struct loop *)
 {
 	return WRITE_READY;
 }
 
-static void on_file_done(struct rpc_offer *offer, int code ATTR_UNUSED)
+static void on_file_done(struct rpc_offer *offer, int)
 {
 	struct file_offer *r = container_of(offer, struct file_offer, offer);
 

@@ -47,10 +47,8 @@ void rpc_pair_reply_file(struct rpc_call *call, const void *reply, int fd,
 			 uint64_t offset, size_t len,
 			 void (*sent)(void *owner));
 
-#define PAIR_TEST(fn, kind, name)                                         \
-	{                                                                 \
-#fn " " name, fn, setup, teardown, (void *)(intptr_t)kind \
-	}
+#define PAIR_TEST(fn, kind, name) \
+	{ #fn " " name, fn, setup, teardown, (void *)(intptr_t)kind }
 #define ON_EACH(fn)                               \
 	PAIR_TEST(fn, PAIR_SIM, "(simulated)"),   \
 		PAIR_TEST(fn, PAIR_TCP, "(tcp)"), \
@@ -58,4 +56,4 @@ void rpc_pair_reply_file(struct rpc_call *call, const void *reply, int fd,
 #define ON_CLEAR(fn)     PAIR_TEST(fn, PAIR_TLS_CLEAR, "(tcp, clear payloads)")
 #define ON_TLS(fn)       PAIR_TEST(fn, PAIR_TCP, "(tcp)"), ON_CLEAR(fn)
 #define ON_ALL(fn)       ON_EACH(fn), ON_CLEAR(fn)
-#define PAIR_KIND(state) ((enum pair_kind)(intptr_t) * (state))
+#define PAIR_KIND(state) ((enum pair_kind)(intptr_t)*(state))

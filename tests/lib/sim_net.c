@@ -332,7 +332,7 @@ static int net_listen(struct transport *t, const char *address,
 	return 0;
 }
 
-static void net_unlisten(struct transport *t ATTR_UNUSED, struct listener *l)
+static void net_unlisten(struct transport *, struct listener *l)
 {
 	list_remove(&l->link);
 	free(l->address);
@@ -546,7 +546,7 @@ static void drop_listeners(struct node *node)
 	}
 }
 
-void sim_net_leave(struct sim_net *net ATTR_UNUSED, struct loop *l)
+void sim_net_leave(struct sim_net *, struct loop *l)
 {
 	struct node *node = to_node(l->transport);
 	struct list *at;
@@ -578,8 +578,7 @@ static void cut(struct node *a, struct node *b)
 	}
 }
 
-void sim_net_cut(struct sim_net *net ATTR_UNUSED, struct loop *a,
-		 struct loop *b)
+void sim_net_cut(struct sim_net *, struct loop *a, struct loop *b)
 {
 	cut(to_node(a->transport), to_node(b->transport));
 }
@@ -604,8 +603,8 @@ static void go_on(struct node *node)
 	}
 }
 
-void sim_net_part_way(struct sim_net *net ATTR_UNUSED, struct loop *from,
-		      struct loop *to, bool parted)
+void sim_net_part_way(struct sim_net *, struct loop *from, struct loop *to,
+		      bool parted)
 {
 	struct node *a = to_node(from->transport), *b = to_node(to->transport);
 	const uint64_t bit = UINT64_C(1) << a->id;
@@ -626,7 +625,7 @@ void sim_net_part(struct sim_net *net, struct loop *a, struct loop *b,
 	sim_net_part_way(net, b, a, parted);
 }
 
-void sim_net_crash(struct sim_net *net ATTR_UNUSED, struct loop *l)
+void sim_net_crash(struct sim_net *, struct loop *l)
 {
 	struct node *node = to_node(l->transport);
 	struct connection *c;

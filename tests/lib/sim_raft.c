@@ -149,8 +149,7 @@ static void disk_cut(struct sim_disk *d, raft_index index)
 
 /* raft_io. */
 
-static int io_init(struct raft_io *io ATTR_UNUSED, raft_id id ATTR_UNUSED,
-		   const char *address ATTR_UNUSED)
+static int io_init(struct raft_io *, raft_id, const char *)
 {
 	return 0;
 }
@@ -218,7 +217,7 @@ static void on_tick(struct timer *t)
 }
 
 static int io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
-		    raft_io_recv_cb recv ATTR_UNUSED)
+		    raft_io_recv_cb)
 {
 	struct sim_io *s = to_sim(io);
 
@@ -246,8 +245,7 @@ static int io_bootstrap(struct raft_io *io,
 	return 0;
 }
 
-static int io_recover(struct raft_io *io ATTR_UNUSED,
-		      const struct raft_configuration *conf ATTR_UNUSED)
+static int io_recover(struct raft_io *, const struct raft_configuration *)
 {
 	return RAFT_INVALID;
 }
@@ -279,10 +277,8 @@ static int io_set_vote(struct raft_io *io, raft_id id)
 	return 0;
 }
 
-static int io_send(struct raft_io *io ATTR_UNUSED,
-		   struct raft_io_send *req ATTR_UNUSED,
-		   const struct raft_message *message ATTR_UNUSED,
-		   raft_io_send_cb cb ATTR_UNUSED)
+static int io_send(struct raft_io *, struct raft_io_send *,
+		   const struct raft_message *, raft_io_send_cb)
 {
 	return RAFT_NOCONNECTION;
 }
@@ -542,7 +538,7 @@ static struct sim_disk *of_checkpoints(struct checkpoints *c)
 }
 
 static int mem_begin(struct checkpoints *c, uint64_t index, const void *image,
-		     size_t len, struct err *err ATTR_UNUSED)
+		     size_t len, struct err *)
 {
 	struct sim_disk *d = of_checkpoints(c);
 	struct image *i;
@@ -566,7 +562,7 @@ static int mem_wait(struct checkpoints *c)
 	return -ENOSPC;
 }
 
-static void mem_nothing(struct checkpoints *c ATTR_UNUSED)
+static void mem_nothing(struct checkpoints *)
 {
 }
 
@@ -618,7 +614,7 @@ static ssize_t mem_read(struct checkpoints *c, uint64_t index, uint64_t offset,
 }
 
 static int mem_write(struct checkpoints *c, uint64_t index, uint64_t offset,
-		     const void *from, size_t len, struct err *err ATTR_UNUSED)
+		     const void *from, size_t len, struct err *)
 {
 	struct image *i = &of_checkpoints(c)->coming;
 
@@ -632,8 +628,7 @@ static int mem_write(struct checkpoints *c, uint64_t index, uint64_t offset,
 	return 0;
 }
 
-static int mem_keep(struct checkpoints *c, uint64_t index,
-		    struct err *err ATTR_UNUSED)
+static int mem_keep(struct checkpoints *c, uint64_t index, struct err *)
 {
 	struct sim_disk *d = of_checkpoints(c);
 

@@ -7,7 +7,6 @@
 
 #include <dlfcn.h>
 #include <errno.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,8 +37,8 @@ __attribute__((constructor)) static void stalls_init(int argc, char **argv)
 /* Pauses the calling thread in one call out of `odds`.  Preserves errno. */
 static void stalls_pause(unsigned odds)
 {
-	static __thread uint64_t next_us;
-	static __thread unsigned seed;
+	static thread_local uint64_t next_us;
+	static thread_local unsigned seed;
 	const int saved_errno = errno;
 	struct timespec t;
 	uint64_t now_us, pause_us;
@@ -65,7 +64,7 @@ static void stalls_pause(unsigned odds)
 #define WRAP(type, name, odds, parameters, arguments)   \
 	type name parameters                            \
 	{                                               \
-		static __thread __typeof__(name) *real; \
+		static thread_local typeof(name) *real; \
 		type result;                            \
                                                         \
 		if (!real)                              \
@@ -112,7 +111,7 @@ ssize_t send(int fd, const void *buf, size_t n, int flags)
 /* A role without a supervisor prints that it is ready. */
 int fflush(FILE *stream)
 {
-	__typeof__(fflush) *real = dlsym(RTLD_NEXT, "fflush");
+	typeof(fflush) *real = dlsym(RTLD_NEXT, "fflush");
 	const int result = real(stream);
 
 	if (is_role && !result && stream == stdout)

@@ -89,8 +89,7 @@ static struct credential *credential_of_role(const char *key_file,
 	return made;
 }
 
-static void on_answer(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_answer(struct rpc_pending *p, int code, const void *)
 {
 	struct attempt *a = container_of(p, struct attempt, pending);
 

@@ -292,8 +292,7 @@ static void on_mount(struct cluster_call *call, int code, const void *reply)
 	rest(a);
 }
 
-static void on_unmount(struct cluster_call *call, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_unmount(struct cluster_call *call, int code, const void *)
 {
 	struct actor *a = container_of(call, struct actor, call);
 
@@ -342,8 +341,7 @@ static void begin_mount(struct actor *a)
 
 /* Dropping what is cached, and saying that it is to stay. */
 
-static void on_freed(struct cluster_call *call, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_freed(struct cluster_call *call, int code, const void *)
 {
 	struct actor *a = container_of(call, struct actor, call);
 
@@ -357,8 +355,7 @@ static void on_freed(struct cluster_call *call, int code,
 	rest(a);
 }
 
-static void on_ruled(struct cluster_call *call, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_ruled(struct cluster_call *call, int code, const void *)
 {
 	struct actor *a = container_of(call, struct actor, call);
 

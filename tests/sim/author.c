@@ -189,8 +189,7 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 }
 
 /* Also called after a rename onto `other`. */
-static void on_removed(struct cluster_call *call, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_removed(struct cluster_call *call, int code, const void *)
 {
 	struct author *a = container_of(call, struct author, call);
 

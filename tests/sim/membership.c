@@ -22,8 +22,7 @@ static void on_retry(struct timer *t)
 }
 
 /* Retries a change until it is known to be done, or is refused. */
-static void on_done(struct cluster_call *call, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *call, int code, const void *)
 {
 	struct changer *c = container_of(call, struct changer, call);
 	struct slot *slot = &c->sim->slots[c->slot];

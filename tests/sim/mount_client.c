@@ -30,7 +30,7 @@ static const char *const uris[] = { "fake://a", "fake://b" };
 static struct record {
 	struct history_op ops[HISTORY_MAX];
 	size_t n;
-} * records[KEYS_MAX];
+} *records[KEYS_MAX];
 
 static uint64_t moment, n_ops;
 
@@ -103,7 +103,7 @@ static void show(const struct record *r, size_t stuck)
 	}
 }
 
-void records_check(struct masters_sim *sim ATTR_UNUSED)
+void records_check(struct masters_sim *)
 {
 	size_t key, stuck;
 	struct record *r;

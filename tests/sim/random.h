@@ -4,7 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/defs.h"
@@ -20,4 +19,4 @@ void trace(uint64_t what);
 uint64_t trace_sum(void);
 
 /* Prints the message and exits.  Each seed runs in its own process. */
-_Noreturn void fail(const char *fmt, ...) ATTR_PRINTF(1, 2);
+[[noreturn]] void fail(const char *fmt, ...) ATTR_PRINTF(1, 2);

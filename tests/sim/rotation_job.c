@@ -251,8 +251,9 @@ static bool is_complete(const struct trainer *t, unsigned step)
 	       (!t->has_marker || is_stored(t, marker_path(t, step)));
 }
 
-static _Noreturn void trainer_fail(const struct trainer *t, const char *changed,
-				   const char *problem, unsigned step)
+[[noreturn]] static void trainer_fail(const struct trainer *t,
+				      const char *changed, const char *problem,
+				      unsigned step)
 {
 	const char *path;
 

@@ -93,8 +93,7 @@ static bool is_accounted_for(const struct second_writer *w,
 	return size_at(w, f->path) == f->size;
 }
 
-static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path ATTR_UNUSED,
-			  uint64_t size ATTR_UNUSED)
+static uint64_t upload_ms(void *, const char *, uint64_t)
 {
 	return UPLOAD_MS - random_below(UPLOAD_MS / 2);
 }

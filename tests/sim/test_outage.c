@@ -129,8 +129,7 @@ struct pending {
 	ssize_t result;
 };
 
-static void pending_on_reply(struct cluster_call *call, int code,
-			     const void *reply ATTR_UNUSED)
+static void pending_on_reply(struct cluster_call *call, int code, const void *)
 {
 	struct pending *p = container_of(call, struct pending, call);
 
@@ -301,10 +300,7 @@ static void a_longer_outage_fails_the_close(struct site *s)
 	job_close(s, &j);
 }
 
-#define SCENARIO(run)     \
-	{                 \
-#run, run \
-	}
+#define SCENARIO(run) { #run, run }
 
 static const struct {
 	const char *name;

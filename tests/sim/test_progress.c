@@ -140,8 +140,7 @@ static void slow_disk(unsigned i, uint64_t sync_ms)
 
 /* ---- clients ---- */
 
-static void on_answer(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_answer(struct rpc_pending *p, int code, const void *)
 {
 	struct caller *c = container_of(p, struct caller, pending);
 

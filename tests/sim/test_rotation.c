@@ -34,8 +34,7 @@ struct rotation {
 
 /* ---- the storage ---- */
 
-static uint64_t upload_ms(void *owner, const char *path,
-			  uint64_t size ATTR_UNUSED)
+static uint64_t upload_ms(void *owner, const char *path, uint64_t)
 {
 	const struct rotation *sim = owner;
 

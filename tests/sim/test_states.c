@@ -15,7 +15,7 @@ enum { LAST = 1, TMP_A = 2, TMP_B = 4, OLD = 8, NEW_A = 16, NEW_B = 32 };
 
 static struct states s;
 
-static int record_swap(void **state ATTR_UNUSED)
+static int record_swap(void **)
 {
 	static const struct state_file files[] = {
 		{ "last/a", 1, false, 5 }, { "tmp/a", 2, false, 4 },
@@ -41,7 +41,7 @@ static int record_swap(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_state_is_whole_and_never_older(void **state ATTR_UNUSED)
+static void a_state_is_whole_and_never_older(void **)
 {
 	assert_true(states_advance(&s, SET(LAST | TMP_B)));
 	assert_false(states_advance(&s, SET(0)));
@@ -58,7 +58,7 @@ static const char *early(uint64_t files)
 	return f ? f->path : "";
 }
 
-static void a_directory_appears_whole(void **state ATTR_UNUSED)
+static void a_directory_appears_whole(void **)
 {
 	assert_string_equal(early(TMP_A | TMP_B), "");
 	assert_string_equal(early(LAST | TMP_A), "tmp/a");
@@ -84,7 +84,7 @@ static bool is_left_early(unsigned parts, uint64_t left)
 	return states_find_left_early(&s, SET(left), 100);
 }
 
-static void only_a_series_may_have_gaps(void **state ATTR_UNUSED)
+static void only_a_series_may_have_gaps(void **)
 {
 	enum { DATA = 1, THIRD = 8, MARKER = 2 << STATE_SERIES_MIN };
 
@@ -94,7 +94,7 @@ static void only_a_series_may_have_gaps(void **state ATTR_UNUSED)
 	assert_true(is_left_early(STATE_SERIES_MIN, DATA | THIRD | MARKER));
 }
 
-static void the_latest_whole_state_gives_the_lag(void **state ATTR_UNUSED)
+static void the_latest_whole_state_gives_the_lag(void **)
 {
 	assert_int_equal(states_outdated_ms(&s, SET(OLD)), 0);
 	assert_int_equal(states_outdated_ms(&s, SET(LAST | TMP_A)), 200);
@@ -102,7 +102,7 @@ static void the_latest_whole_state_gives_the_lag(void **state ATTR_UNUSED)
 			 UINT64_MAX);
 }
 
-static void a_rename_brings_no_version(void **state ATTR_UNUSED)
+static void a_rename_brings_no_version(void **)
 {
 	assert_false(states_has_other_version(&s, SET(OLD), SET(LAST)));
 	assert_true(states_has_other_version(&s, SET(NEW_A), SET(LAST)));

@@ -153,7 +153,7 @@ static size_t copy_skip;
 static uint64_t allocated;
 
 static int copy_one(const char *path, const struct stat *st, int type,
-		    struct FTW *ftw ATTR_UNUSED)
+		    struct FTW *)
 {
 	char *to = mem_printf("%s%s", copy_to, path + copy_skip);
 
@@ -173,8 +173,7 @@ static void copy_dir(const char *from, const char *to)
 		fail("copy of %s: %m", from);
 }
 
-static int add_one(const char *path ATTR_UNUSED, const struct stat *st,
-		   int type ATTR_UNUSED, struct FTW *ftw)
+static int add_one(const char *, const struct stat *st, int, struct FTW *ftw)
 {
 	if (ftw->level)
 		allocated += (uint64_t)st->st_blocks * 512;

@@ -64,8 +64,7 @@ static void change_end(struct api_request *req, int code)
 	req->change->done(req, code);
 }
 
-static void on_changed(struct api_request *req, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_changed(struct api_request *req, int code, const void *)
 {
 	change_end(req, code);
 }

@@ -114,8 +114,7 @@ static void poll_version(struct timer *t)
 		   client_getattr(s->file.id, 0), on_version);
 }
 
-static void on_version(struct cluster_call *call, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_version(struct cluster_call *call, int code, const void *)
 {
 	struct stale_wait *w = container_of(call, struct stale_wait, call);
 	struct api_download *s = w->download;

@@ -343,12 +343,12 @@ const struct xattr *files_xattr(const schema_xattr_array *xattrs,
 
 /* ---- startup and shutdown ---- */
 
-static bool on_changed(void *api ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+static bool on_changed(void *, uint64_t)
 {
 	return true;
 }
 
-static void on_relisted(void *api ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static void on_relisted(void *, uint64_t)
 {
 }
 

@@ -391,7 +391,7 @@ static int walk_check(struct files_walk *w, const schema_xattr_array *xattrs)
 	return code;
 }
 
-static void on_walk_xattrs(struct api_request *req ATTR_UNUSED, int code,
+static void on_walk_xattrs(struct api_request *, int code,
 			   const schema_xattr_array *xattrs, void *arg)
 {
 	struct files_walk *w = arg;

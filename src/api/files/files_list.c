@@ -52,8 +52,7 @@ static void name_copy(char to[FILES_NAME_MAX + 1], schema_bytes name)
 
 /* ---- abandoned uploads ---- */
 
-static void on_removed(struct cluster_call *call, int code ATTR_UNUSED,
-		       const void *reply ATTR_UNUSED)
+static void on_removed(struct cluster_call *call, int, const void *)
 {
 	struct leftover_removal *r =
 		container_of(call, struct leftover_removal, call);

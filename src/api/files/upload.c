@@ -71,8 +71,7 @@ static void step_complete(struct api_upload *u, int code)
 	api_request_release(req);
 }
 
-static void on_discarded(struct cluster_call *call, int code ATTR_UNUSED,
-			 const void *reply ATTR_UNUSED)
+static void on_discarded(struct cluster_call *call, int, const void *)
 {
 	struct api_upload *u = container_of(call, struct api_upload, call);
 
@@ -88,8 +87,7 @@ void upload_step_end(struct api_upload *u, int code)
 		step_complete(u, code);
 }
 
-static void upload_free(struct cluster_call *call, int code ATTR_UNUSED,
-			const void *reply ATTR_UNUSED)
+static void upload_free(struct cluster_call *call, int, const void *)
 {
 	struct api_upload *u = container_of(call, struct api_upload, call);
 
@@ -253,8 +251,7 @@ static void on_planned(struct api_request *req, int code, const void *reply)
 		start_writer(req->upload, &r->attr, r->plan);
 }
 
-static void on_unprivileged(struct api_request *req, int code,
-			    const void *reply ATTR_UNUSED)
+static void on_unprivileged(struct api_request *req, int code, const void *)
 {
 	if (code)
 		upload_step_end(req->upload, code);
@@ -366,8 +363,7 @@ static void on_upload_renamed(struct api_request *req, int code,
 		upload_step_end(u, code);
 }
 
-static void on_parents(struct api_request *req, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_parents(struct api_request *req, int code, const void *)
 {
 	struct api_upload *u = req->upload;
 

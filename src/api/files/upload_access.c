@@ -43,8 +43,7 @@ static void access_inherit(struct api_upload *u, const struct attr *old,
 }
 
 static void on_old_xattrs(struct api_request *req, int code,
-			  const schema_xattr_array *xattrs,
-			  void *arg ATTR_UNUSED)
+			  const schema_xattr_array *xattrs, void *)
 {
 	struct api_upload *u = req->upload;
 
@@ -65,8 +64,7 @@ void upload_access_choose(struct api_upload *u, api_request_fn done)
 		done(u->request, 0);
 }
 
-static void on_acl_set(struct api_request *req, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_acl_set(struct api_request *req, int code, const void *)
 {
 	req->upload->access_done(req, code);
 }

@@ -174,7 +174,7 @@ static void feed_from_file(struct upload_feed *f)
 
 static void feed_continue(struct upload_feed *f)
 {
-	void (*const flushed)(struct api_upload * u) = f->flushed;
+	void (*const flushed)(struct api_upload *u) = f->flushed;
 
 	if (f->step == FEED_BODY && !f->failure)
 		api_request_resume_body(f->upload->request);

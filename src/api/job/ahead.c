@@ -310,8 +310,7 @@ static void ahead_on_release(void *ahead, uint64_t id)
 	ahead_put(f);
 }
 
-static void ahead_on_fetch(void *ahead, uint64_t id, uint64_t len,
-			   uint64_t token ATTR_UNUSED)
+static void ahead_on_fetch(void *ahead, uint64_t id, uint64_t len, uint64_t)
 {
 	struct job_ahead *a = ahead;
 	struct ahead_fetch *f = mem_alloc(sizeof(*f));

@@ -302,8 +302,7 @@ void job_note_key(struct job_request *j, const char *key, const char *etag,
 		outdate_add(j, job_path_of(j, NULL, key), seen);
 }
 
-static void outdate_on_reply(struct api_request *req, int code,
-			     const void *reply ATTR_UNUSED)
+static void outdate_on_reply(struct api_request *req, int code, const void *)
 {
 	struct job_request *j = job_of(req);
 

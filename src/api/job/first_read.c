@@ -290,8 +290,7 @@ static bool first_on_body(struct http_req *r, const void *data, size_t len)
 
 /* ---- the leader and the workers ---- */
 
-static void first_on_ended(struct api_request *req, int code ATTR_UNUSED,
-			   const void *reply ATTR_UNUSED)
+static void first_on_ended(struct api_request *req, int, const void *)
 {
 	job_of(req)->shared->report->filling -= !job_of(req)->guess;
 }
@@ -316,9 +315,7 @@ static void first_end_claim(struct job_first *f, bool refused)
 	api_request_run(f->req, client_report_claim(&report), first_on_ended);
 }
 
-static void first_on_released(struct api_request *req ATTR_UNUSED,
-			      int code ATTR_UNUSED,
-			      const void *reply ATTR_UNUSED)
+static void first_on_released(struct api_request *, int, const void *)
 {
 }
 
@@ -578,8 +575,7 @@ static void first_on_tick(struct timer *t)
 }
 
 /* As in forward.c, a read succeeds without the leader. */
-static void first_on_object_outdated(struct api_request *req,
-				     int code ATTR_UNUSED)
+static void first_on_object_outdated(struct api_request *req, int)
 {
 	struct job_request *j = job_of(req);
 	struct job_first *f = j->first;
@@ -710,8 +706,7 @@ static void first_step(struct job_first *f)
 
 /* ---- the end of the storage's response ---- */
 
-static void first_on_error_outdated(struct api_request *req,
-				    int code ATTR_UNUSED)
+static void first_on_error_outdated(struct api_request *req, int)
 {
 	struct job_request *j = job_of(req);
 	struct job_first *f = j->first;

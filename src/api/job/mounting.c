@@ -89,8 +89,7 @@ static enum job_mount mounting_found(const struct mounts_reply *r,
 }
 
 /* A waiting request may want more than the first one did. */
-static void mounting_on_mounted(struct api_request *req, int code,
-				const void *reply ATTR_UNUSED)
+static void mounting_on_mounted(struct api_request *req, int code, const void *)
 {
 	struct job_bucket *b = job_of(req)->bucket;
 	struct list waiting, *link;

@@ -98,8 +98,8 @@ static void end_source(struct api_request *req)
 		source->ended(source);
 }
 
-static size_t on_take(void *owner, struct http_exchange *ex ATTR_UNUSED,
-		      const char *data, size_t len)
+static size_t on_take(void *owner, struct http_exchange *, const char *data,
+		      size_t len)
 {
 	struct api_request *req = owner;
 
@@ -112,8 +112,7 @@ static size_t on_take(void *owner, struct http_exchange *ex ATTR_UNUSED,
 	return len;
 }
 
-static void on_fill(void *owner, struct http_exchange *ex ATTR_UNUSED,
-		    char *buf, size_t len)
+static void on_fill(void *owner, struct http_exchange *, char *buf, size_t len)
 {
 	struct api_request *req = owner;
 
@@ -122,8 +121,7 @@ static void on_fill(void *owner, struct http_exchange *ex ATTR_UNUSED,
 	req->source->fill(req->source, buf, len);
 }
 
-static void on_over(void *owner, struct http_exchange *ex ATTR_UNUSED,
-		    bool complete)
+static void on_over(void *owner, struct http_exchange *, bool complete)
 {
 	struct api_request *req = owner;
 

@@ -15,8 +15,7 @@ static const char *request_field(void *request, const char *name)
 }
 
 /* The headers of a copy request do not describe the copied data. */
-static const char *no_field(void *request ATTR_UNUSED,
-			    const char *name ATTR_UNUSED)
+static const char *no_field(void *, const char *)
 {
 	return NULL;
 }

@@ -297,7 +297,7 @@ void s3_list_buckets(struct s3_request *s)
 /* ---- HeadBucket ---- */
 
 static void on_entered(struct api_request *req, int code,
-		       const struct files_found *found ATTR_UNUSED)
+		       const struct files_found *)
 {
 	struct s3_request *s = s3_of(req);
 

@@ -62,7 +62,7 @@ static struct complete_op *complete_op_of(struct api_request *req)
 /* ---- responding ---- */
 
 /* Ignores `code`: an upload that could not be removed expires later. */
-static void complete_respond(struct api_request *req, int code ATTR_UNUSED)
+static void complete_respond(struct api_request *req, int)
 {
 	struct s3_request *s = s3_of(req);
 	struct s3_gateway_write *w = s3_write_of(req);

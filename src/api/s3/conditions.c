@@ -7,6 +7,7 @@
 #include "api/s3/conditions.h"
 
 #include <curl/curl.h>
+#include <stdckdint.h>
 #include <string.h>
 #include <strings.h>
 #include <time.h>
@@ -22,9 +23,8 @@ static bool take_number(const char **s, uint64_t *n)
 	const char *first = *s;
 
 	for (*n = 0; **s >= '0' && **s <= '9'; ++*s)
-		*n = *n > (UINT64_MAX - 9) / 10
-			     ? UINT64_MAX
-			     : 10 * *n + (uint64_t)(**s - '0');
+		if (ckd_mul(n, *n, 10) || ckd_add(n, *n, **s - '0'))
+			*n = UINT64_MAX;
 	return *s > first;
 }
 

@@ -110,7 +110,7 @@ static void key_check(struct api_request *req, int code,
 
 static void directories_next(struct api_request *req, int code);
 
-static void on_pruned(struct api_request *req, int code ATTR_UNUSED)
+static void on_pruned(struct api_request *req, int)
 {
 	delete_op_of(req)->at++;
 	s3_write_later(s3_write_of(req), directories_next);
@@ -148,8 +148,7 @@ static void on_directory_removed(struct api_request *req, int code)
 	prune_above(req);
 }
 
-static void on_metadata_cleared(struct api_request *req, int code,
-				const void *reply ATTR_UNUSED)
+static void on_metadata_cleared(struct api_request *req, int code, const void *)
 {
 	struct delete_op *d = delete_op_of(req);
 
@@ -186,7 +185,7 @@ static void on_directory_found(struct api_request *req, int code,
 		  directory_clear_metadata);
 }
 
-static void directories_next(struct api_request *req, int code ATTR_UNUSED)
+static void directories_next(struct api_request *req, int)
 {
 	struct delete_op *d = delete_op_of(req);
 	const struct delete_key *k = &d->keys[d->at];
@@ -210,8 +209,7 @@ static int keys_descending(const void *a, const void *b)
 
 static void files_next(struct api_request *req, int code);
 
-static void on_file_removed(struct cluster_call *call, int code,
-			    const void *reply ATTR_UNUSED)
+static void on_file_removed(struct cluster_call *call, int code, const void *)
 {
 	struct key_removal *r = container_of(call, struct key_removal, call);
 	struct delete_op *d = r->op;
@@ -262,7 +260,7 @@ static void on_file_found(struct api_request *req, int code,
 		  f, file_remove);
 }
 
-static void files_next(struct api_request *req, int code ATTR_UNUSED)
+static void files_next(struct api_request *req, int)
 {
 	struct delete_op *d = delete_op_of(req);
 	struct delete_key *k;

@@ -56,7 +56,7 @@ static bool has_expired(const struct upload_expiry *e,
 
 static void on_removed(struct cluster_call *call, int code, const void *reply);
 
-static void expiry_continue(void *owner, int code ATTR_UNUSED)
+static void expiry_continue(void *owner, int)
 {
 	struct upload_expiry *e = owner;
 
@@ -75,8 +75,7 @@ static void expiry_continue(void *owner, int code ATTR_UNUSED)
 		   on_removed);
 }
 
-static void on_removed(struct cluster_call *call, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_removed(struct cluster_call *call, int code, const void *)
 {
 	struct upload_expiry *e =
 		container_of(call, struct upload_expiry, removal);

@@ -223,7 +223,7 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 		users_find(req, USERS_BY_KEY, s->auth.access_key, on_user);
 }
 
-static void *gateway_share(void *first ATTR_UNUSED, struct api *api)
+static void *gateway_share(void *, struct api *api)
 {
 	struct s3_gateway *gateway = mem_alloc(sizeof(*gateway));
 
@@ -233,9 +233,7 @@ static void *gateway_share(void *first ATTR_UNUSED, struct api *api)
 	return gateway;
 }
 
-static void *gateway_open(struct api *api,
-			  const struct http *server ATTR_UNUSED,
-			  struct err *err ATTR_UNUSED)
+static void *gateway_open(struct api *api, const struct http *, struct err *)
 {
 	s3_expiry_start(api);
 	return gateway_share(NULL, api);

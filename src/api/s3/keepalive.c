@@ -71,7 +71,7 @@ static void on_fill(struct api_body_source *source, char *buf, size_t len)
 	keepalive_send(p);
 }
 
-static void on_ended(struct api_body_source *source ATTR_UNUSED)
+static void on_ended(struct api_body_source *)
 {
 }
 

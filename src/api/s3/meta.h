@@ -28,7 +28,7 @@ struct s3_meta {
 	struct s3_field {
 		struct s3_field *next;
 		const char *name, *value;
-	} * first;
+	} *first;
 };
 
 const char *s3_meta_get(const struct s3_meta *m, const char *name);

@@ -562,8 +562,7 @@ void s3_upload_part(struct s3_request *s)
 
 /* ---- AbortMultipartUpload ---- */
 
-static void on_removed(struct api_request *req, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_removed(struct api_request *req, int code, const void *)
 {
 	multipart_of(req)->done(req, code == -ENOENT ? 0 : code);
 }

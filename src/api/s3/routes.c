@@ -19,11 +19,8 @@
 /* `metadata` is a MinIO extension, which S3 ignores. */
 #define OF_LIST "prefix delimiter max-keys encoding-type metadata "
 
-#define SETTING(name, argument)                                \
-	{                                                      \
-		name, "GET", S3_BUCKET, s3_get_bucket_setting, \
-			.needs = argument                      \
-	}
+#define SETTING(name, argument) \
+	{ name, "GET", S3_BUCKET, s3_get_bucket_setting, .needs = argument }
 
 /* clang-format off */
 static const struct s3_operation operations[] = {

@@ -164,8 +164,7 @@ void s3_find_target(struct s3_request *s, unsigned access, files_found_fn done)
 		files_find(&s->base, &bucket, done);
 }
 
-static void on_annotated(struct api_request *req, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_annotated(struct api_request *req, int code, const void *)
 {
 	s3_write_of(req)->done(req, code);
 }

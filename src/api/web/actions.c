@@ -208,8 +208,7 @@ void route_persist(struct web_request *r)
 
 /* ---- cancel ---- */
 
-static void on_cancelled(struct api_request *req, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_cancelled(struct api_request *req, int code, const void *)
 {
 	finish_action(req, code, code ? NULL : json_object());
 }

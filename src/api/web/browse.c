@@ -58,8 +58,7 @@ static void on_stat(struct api_request *req, int code, const void *reply)
 
 /* The jobs are fetched before the entries, so that a page which shows a job as
  * done also shows its result. */
-static void on_jobs(void *arg, int code, const void *reply,
-		    const struct err *err ATTR_UNUSED)
+static void on_jobs(void *arg, int code, const void *reply, const struct err *)
 {
 	const struct jobs_reply *jobs = reply;
 	struct web_request *r = arg;
@@ -99,7 +98,7 @@ static void on_snapshot(struct web_request *r, json_t *result)
 /* If the leader does not answer, a page shows why.  A script waits for the
  * leader instead, as other clients do. */
 static void on_health(void *arg, int code, const void *reply,
-		      const struct err *err ATTR_UNUSED)
+		      const struct err *)
 {
 	struct web_request *r = arg;
 	json_t *health;

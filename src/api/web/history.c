@@ -32,7 +32,7 @@ static size_t history_index(uint64_t time_ms)
 static void history_fetch(struct timer *t);
 
 static void history_on_points(void *arg, int code, const void *reply,
-			      const struct err *err ATTR_UNUSED)
+			      const struct err *)
 {
 	const struct activity_reply *r = reply;
 	const struct activity_point *from;

@@ -20,7 +20,7 @@ struct leaderless_query {
 };
 
 static void leaderless_on_quorum(void *arg, int code, const void *reply,
-				 const struct err *err ATTR_UNUSED)
+				 const struct err *)
 {
 	const struct quorum_reply *r = reply;
 	struct leaderless_query *q = arg;

@@ -107,7 +107,7 @@ bool confirm_cancel(struct text *out, const json_t *doc)
 	return true;
 }
 
-bool confirm_log_level(struct text *out, const json_t *doc ATTR_UNUSED)
+bool confirm_log_level(struct text *out, const json_t *)
 {
 	text_add(out, "The level is set until the process restarts.");
 	return true;

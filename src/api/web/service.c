@@ -258,8 +258,7 @@ static void web_serve(void *state, struct http_exchange *ex)
 		   is_post ? "GET" : "POST");
 }
 
-static void *web_open(struct api *api, const struct http *server ATTR_UNUSED,
-		      struct err *err ATTR_UNUSED)
+static void *web_open(struct api *api, const struct http *, struct err *)
 {
 	struct web *web = mem_alloc(sizeof(*web));
 

@@ -296,7 +296,7 @@ static void on_busiest(void *arg, int code, const void *reply,
 /* Mounts may have changed since the first round, so they are matched by path.
  */
 static void on_mount_reads(void *arg, int code, const void *reply,
-			   const struct err *err ATTR_UNUSED)
+			   const struct err *)
 {
 	const struct activity_reply *r = reply;
 	struct cluster_snapshot *s = arg;

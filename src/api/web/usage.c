@@ -133,7 +133,7 @@ static void usage_take_step(struct usage_counter *c, struct usage_record *u,
 static void usage_send(struct timer *t);
 
 static void usage_on_steps(void *arg, int code, const void *reply,
-			   const struct err *err ATTR_UNUSED)
+			   const struct err *)
 {
 	const struct usage_reply *r = reply;
 	struct usage_counter *c = arg;

@@ -12,7 +12,7 @@
 #include "show/acl_spec.h"
 
 static void on_checked(struct api_request *req, int code,
-		       const struct files_found *found ATTR_UNUSED)
+		       const struct files_found *)
 {
 	if (webhdfs_is_found(req, code))
 		webhdfs_done(req, 0);

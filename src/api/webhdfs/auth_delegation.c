@@ -343,8 +343,7 @@ void webhdfs_renew_token(struct api_request *req)
 	find_named(req, renew_named);
 }
 
-static void on_cancelled(struct api_request *req, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_cancelled(struct api_request *req, int code, const void *)
 {
 	const struct auth_attempt *a = attempt_of(req);
 

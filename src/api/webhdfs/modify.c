@@ -246,8 +246,7 @@ static struct concat *concat_of(struct api_request *req)
 	return webhdfs_state(req, sizeof(struct concat));
 }
 
-static void on_source_removed(struct api_request *req, int code,
-			      const void *reply ATTR_UNUSED)
+static void on_source_removed(struct api_request *req, int code, const void *)
 {
 	struct concat *c = concat_of(req);
 	const struct files_found *f;

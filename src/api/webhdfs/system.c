@@ -53,7 +53,7 @@ static void on_workers(struct api_request *req, int code, const void *reply)
 }
 
 static void on_root_found(struct api_request *req, int code,
-			  const struct files_found *found ATTR_UNUSED)
+			  const struct files_found *)
 {
 	if (code)
 		webhdfs_fail(req, code);
@@ -121,7 +121,7 @@ static void on_mounts_for_root(struct api_request *req, int code,
 
 /* A directory that the user may not enter does not reveal the mounts in it. */
 static void on_trashed_path(struct api_request *req, int code,
-			    const struct files_found *found ATTR_UNUSED)
+			    const struct files_found *)
 {
 	static const struct mounts_reply no_mounts;
 
@@ -299,7 +299,7 @@ void webhdfs_gettrashroots(struct api_request *req)
 /* ---- unsupported HDFS features ---- */
 
 static void on_ec_policy_found(struct api_request *req, int code,
-			       const struct files_found *found ATTR_UNUSED)
+			       const struct files_found *)
 {
 	if (webhdfs_is_found(req, code))
 		webhdfs_json(req, NULL, json_null());

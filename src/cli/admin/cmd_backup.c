@@ -251,7 +251,7 @@ static int print_result(struct backup_command *b)
 	return CLI_DONE;
 }
 
-int cmd_backup(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_backup(struct cli *cli, int, char **argv)
 {
 	const bool to_stdout = strcmp(argv[0], "-") == 0;
 	struct backup_command b = { .cli = cli,

@@ -40,7 +40,7 @@ static json_t *config_json(const struct config *c)
 	return all;
 }
 
-int cmd_config(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_config(struct cli *cli, int, char **)
 {
 	struct config config;
 	const char **sets;

@@ -242,18 +242,17 @@ static int decommission(struct cli *cli, const char *worker, bool back)
 	return CLI_DONE;
 }
 
-int cmd_decommission(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_decommission(struct cli *cli, int, char **argv)
 {
 	return decommission(cli, argv[0], false);
 }
 
-int cmd_recommission(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_recommission(struct cli *cli, int, char **argv)
 {
 	return decommission(cli, argv[0], true);
 }
 
-int cmd_rebalance(struct cli *cli, int argc ATTR_UNUSED,
-		  char **argv ATTR_UNUSED)
+int cmd_rebalance(struct cli *cli, int, char **)
 {
 	const char *text = cli_flag_value(cli, 'r');
 	uint64_t rate = UINT64_C(100) << 20;

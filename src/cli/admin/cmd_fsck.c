@@ -362,7 +362,7 @@ static int on_compared(void *arg, const void *reply)
 	return 0;
 }
 
-int cmd_fsck(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_fsck(struct cli *cli, int, char **)
 {
 	struct fsck f = { .cli = cli };
 	size_t failed;

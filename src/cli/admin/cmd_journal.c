@@ -22,7 +22,7 @@ static int on_leader(void *arg, const void *reply)
 	return 0;
 }
 
-int cmd_leader(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_leader(struct cli *cli, int, char **)
 {
 	return cli_call(cli, client_leader(), on_leader, cli) ? cli_failed(cli)
 							      : CLI_DONE;
@@ -57,7 +57,7 @@ static int on_dump(void *arg, const void *reply)
 	return 0;
 }
 
-int cmd_journal(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_journal(struct cli *cli, int, char **argv)
 {
 	struct dump d = { .cli = cli, .more = true };
 	const char *after = cli_flag_value(cli, 'a');

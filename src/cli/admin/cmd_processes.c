@@ -88,8 +88,7 @@ static int on_levels(void *arg, const void *reply)
 	return 0;
 }
 
-int cmd_log_level(struct cli *cli, int argc ATTR_UNUSED,
-		  char **argv ATTR_UNUSED)
+int cmd_log_level(struct cli *cli, int, char **)
 {
 	const char *module = cli_flag_value(cli, 'n');
 	const char *level = cli_flag_value(cli, 'l');

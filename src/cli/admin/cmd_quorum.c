@@ -85,8 +85,7 @@ static int info(struct cli *cli)
 	return CLI_DONE;
 }
 
-int cmd_master_info(struct cli *cli, int argc ATTR_UNUSED,
-		    char **argv ATTR_UNUSED)
+int cmd_master_info(struct cli *cli, int, char **)
 {
 	json_t *all = json_array();
 	const struct quorum_member *leader;

@@ -113,7 +113,7 @@ static int on_set(void *arg, const void *reply)
 	return 0;
 }
 
-static int on_removed(void *arg, const void *reply ATTR_UNUSED)
+static int on_removed(void *arg, const void *)
 {
 	const struct user_command *w = arg;
 

@@ -232,8 +232,7 @@ static void raise_file_limit(void)
 	}
 }
 
-int cmd_wait_idle(struct cli *cli, int argc ATTR_UNUSED,
-		  char **argv ATTR_UNUSED)
+int cmd_wait_idle(struct cli *cli, int, char **)
 {
 	const char *timeout = cli_flag_value(cli, 't');
 	uint64_t timeout_ms;

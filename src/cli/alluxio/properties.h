@@ -5,8 +5,6 @@
 
 #pragma once
 
-#include <stdbool.h>
-
 #include "runtime/config/textfile.h"
 
 struct property {

@@ -3,7 +3,6 @@
 
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define ALLUXIO_SYNC_INTERVAL "alluxio.user.file.metadata.sync.interval"

@@ -249,7 +249,7 @@ static bool is_name_char(char c)
 	return isalnum((unsigned char)c) || c == '.' || c == '_' || c == '-';
 }
 
-static struct span redactor_find_pattern(const struct redactor *r ATTR_UNUSED,
+static struct span redactor_find_pattern(const struct redactor *,
 					 struct span text, const char *at)
 {
 	const char before = at > text.from ? at[-1] : '\n';

@@ -33,7 +33,7 @@ struct tarball *tarball_new(const char *top, time_t mtime)
 {
 	struct tarball *t = mem_alloc(sizeof(*t));
 
-	_Static_assert(sizeof(t->blank) == RECORD, "a header is one record");
+	static_assert(sizeof(t->blank) == RECORD, "a header is one record");
 	t->blank = (struct tar_header){ .mode = "0000600",
 					.uid = "0000000",
 					.gid = "0000000",

@@ -253,8 +253,7 @@ static void start_call(struct copy_file *f, struct client_operation operation,
 	client_run(f->copy->cli->client, &f->call, operation, done);
 }
 
-static void on_stage_done(struct cluster_call *call, int code,
-			  const void *reply ATTR_UNUSED)
+static void on_stage_done(struct cluster_call *call, int code, const void *)
 {
 	copy_file_stage_done(file_of(call), code, call->err.msg);
 }
@@ -288,7 +287,7 @@ static void on_created(struct cluster_call *call, int code, const void *reply)
 }
 
 static void on_destination_stat(struct cluster_call *call, int code,
-				const void *reply ATTR_UNUSED)
+				const void *)
 {
 	struct copy_file *f = file_of(call);
 

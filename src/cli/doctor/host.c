@@ -18,7 +18,7 @@
 #include "runtime/system/mountpoint.h"
 #include "runtime/system/proc.h"
 
-void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
+void doctor_kernel(struct cli *, struct finding *f)
 {
 	static const char fix[] = "upgrade to Linux 5.10 or later";
 	struct utsname u;
@@ -39,7 +39,7 @@ void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
 		FOUND(f, GOOD, NULL, "Linux %s", u.release);
 }
 
-void doctor_fuse(struct cli *cli ATTR_UNUSED, struct finding *f)
+void doctor_fuse(struct cli *, struct finding *f)
 {
 	static const char fix[] =
 		"run `modprobe fuse`, check that this user may open the "
@@ -59,7 +59,7 @@ void doctor_fuse(struct cli *cli ATTR_UNUSED, struct finding *f)
 	close(fd);
 }
 
-void doctor_fusermount(struct cli *cli ATTR_UNUSED, struct finding *f)
+void doctor_fusermount(struct cli *, struct finding *f)
 {
 	if (geteuid() == 0)
 		FOUND(f, GOOD, NULL, "root does not need fusermount3");
@@ -73,7 +73,7 @@ void doctor_fusermount(struct cli *cli ATTR_UNUSED, struct finding *f)
 		      "need it to mount");
 }
 
-void doctor_descriptors(struct cli *cli ATTR_UNUSED, struct finding *f)
+void doctor_descriptors(struct cli *, struct finding *f)
 {
 	struct rlimit l;
 
@@ -89,7 +89,7 @@ void doctor_descriptors(struct cli *cli ATTR_UNUSED, struct finding *f)
 		      (unsigned long long)l.rlim_max);
 }
 
-void doctor_clock(struct cli *cli ATTR_UNUSED, struct finding *f)
+void doctor_clock(struct cli *, struct finding *f)
 {
 	struct timex t = { 0 };
 
@@ -102,7 +102,7 @@ void doctor_clock(struct cli *cli ATTR_UNUSED, struct finding *f)
 		FOUND(f, GOOD, NULL, "the clock is synchronised");
 }
 
-void doctor_memory(struct cli *cli ATTR_UNUSED, struct finding *f)
+void doctor_memory(struct cli *, struct finding *f)
 {
 	char mode[8];
 
@@ -128,7 +128,7 @@ static void add_broken(struct finding *f, const char *point, const char *how)
 	      "%.113s%.110s %s", names, point, how);
 }
 
-void doctor_mountpoints(struct cli *cli ATTR_UNUSED, struct finding *f)
+void doctor_mountpoints(struct cli *, struct finding *f)
 {
 	struct mountinfo t;
 	unsigned ours = 0;

@@ -239,8 +239,7 @@ static int acl_check_mountpoints(struct acl_command *c)
 
 /* ---- setfacl ---- */
 
-static bool acl_id_of(void *arg ATTR_UNUSED, bool group, const char *name,
-		      uint32_t *id)
+static bool acl_id_of(void *, bool group, const char *name, uint32_t *id)
 {
 	const struct passwd *user;
 	const struct group *g;

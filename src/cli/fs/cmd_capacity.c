@@ -42,7 +42,7 @@ static int print_bytes(struct cli *cli, const char *what, const char *key,
 	return CLI_DONE;
 }
 
-int cmd_capacity(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_capacity(struct cli *cli, int, char **)
 {
 	struct room room = { 0 };
 
@@ -51,7 +51,7 @@ int cmd_capacity(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 	return print_bytes(cli, "Capacity Bytes", "capacity", room.capacity);
 }
 
-int cmd_used(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_used(struct cli *cli, int, char **)
 {
 	struct room room = { 0 };
 

@@ -19,7 +19,7 @@ static int on_bytes(void *arg, const void *buf, size_t n)
 	return 0;
 }
 
-static int print_part(void *arg ATTR_UNUSED, struct content *c)
+static int print_part(void *, struct content *c)
 {
 	return content_read_part(c, on_bytes, c);
 }

@@ -108,7 +108,7 @@ static void findings_print(struct check *c, const char *path,
 	c->found += f->left_out;
 }
 
-static int on_nothing(void *arg ATTR_UNUSED, const struct dirent *e ATTR_UNUSED)
+static int on_nothing(void *, const struct dirent *)
 {
 	return 0;
 }
@@ -213,7 +213,7 @@ static int check_tree(struct check *c, const char *path)
 	return rv < 0 ? rv : 0;
 }
 
-int cmd_check_consistency(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_check_consistency(struct cli *cli, int, char **argv)
 {
 	struct check c = { .cli = cli, .repair = cli_flag(cli, 'r') };
 	char *path;

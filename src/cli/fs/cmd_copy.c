@@ -222,7 +222,7 @@ static int copy_by_job(struct cli *cli, const char *from, const char *to,
 	return rv;
 }
 
-int cmd_distributed_cp(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_distributed_cp(struct cli *cli, int, char **argv)
 {
 	char *from = NULL, *to = NULL;
 	int rv = cli_path(cli, argv[0], &from);

@@ -136,8 +136,7 @@ static int change_by_id(struct tree_entry *e)
 	return change_at(e, (struct client_at){ e->id, "" }, change_by_path);
 }
 
-static int change_unlisted(struct tree_visit *v ATTR_UNUSED,
-			   const char *path ATTR_UNUSED, int code)
+static int change_unlisted(struct tree_visit *, const char *, int code)
 {
 	return code == -ENOTDIR || code == -ENOENT ? 0 : code;
 }

@@ -85,7 +85,7 @@ static int on_workers(void *arg, const void *reply)
 	return 0;
 }
 
-int cmd_location(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_location(struct cli *cli, int, char **argv)
 {
 	struct place p = { .cli = cli };
 	int rv = cli_stat(cli, argv[0], on_place, &p);
@@ -256,7 +256,7 @@ static void explain_persistence(const struct place *p)
 				: "the file is outside all mounts");
 }
 
-int cmd_explain(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_explain(struct cli *cli, int, char **argv)
 {
 	struct place p = { .cli = cli };
 	int rv;

@@ -12,7 +12,7 @@
 #include "cli/text.h"
 #include "show/freed.h"
 
-int cmd_load_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_load_metadata(struct cli *cli, int, char **argv)
 {
 	struct jobs_seen seen = { 0 };
 	char *path;
@@ -29,7 +29,7 @@ int cmd_load_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	return rv;
 }
 
-int cmd_job_status(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_job_status(struct cli *cli, int, char **argv)
 {
 	char *end, done[32], all[32];
 	const uint64_t id = strtoull(argv[0], &end, 10);

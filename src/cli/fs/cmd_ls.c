@@ -127,8 +127,7 @@ struct sum {
 	bool headed; /* the names of the columns are printed */
 };
 
-static int on_sum_entry(void *arg, const struct dirent *e,
-			const char *path ATTR_UNUSED)
+static int on_sum_entry(void *arg, const struct dirent *e, const char *)
 {
 	struct sum *sum = arg;
 

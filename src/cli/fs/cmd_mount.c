@@ -548,7 +548,7 @@ static int update_one(struct cli *cli, const char *path)
 	return rv;
 }
 
-int cmd_update_mount(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_update_mount(struct cli *cli, int, char **argv)
 {
 	char *path;
 	int rv = cli_path(cli, argv[0], &path);
@@ -577,7 +577,7 @@ static int unmount(struct cli *cli, const char *path)
 		  : cli_call(cli, client_unmount_by_force(path), NULL, NULL);
 }
 
-int cmd_unmount(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_unmount(struct cli *cli, int, char **argv)
 {
 	char *path;
 	int rv = cli_path(cli, argv[0], &path);

@@ -43,7 +43,7 @@ static void on_copy_stat(void *arg, const void *reply)
 				      : a->persistence != LOST);
 }
 
-static void on_removed(void *arg ATTR_UNUSED, const void *reply ATTR_UNUSED)
+static void on_removed(void *, const void *)
 {
 }
 
@@ -238,12 +238,12 @@ static int move_arguments(struct cli *cli, char **argv, bool by_job)
 	return rv;
 }
 
-int cmd_mv(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_mv(struct cli *cli, int, char **argv)
 {
 	return move_arguments(cli, argv, false);
 }
 
-int cmd_distributed_mv(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_distributed_mv(struct cli *cli, int, char **argv)
 {
 	return move_arguments(cli, argv, true);
 }

@@ -134,7 +134,7 @@ int cmd_pin(struct cli *cli, int argc, char **argv)
 	return set_policy(cli, argv[0], &rule, print_pinned);
 }
 
-int cmd_unpin(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_unpin(struct cli *cli, int, char **argv)
 {
 	const struct client_rule rule = { .given = GIVEN_PIN };
 
@@ -150,7 +150,7 @@ static void print_ttl(const struct policy_command *s)
 		s->rule.rules.ttl_delete ? "DELETE" : "FREE");
 }
 
-int cmd_set_ttl(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_set_ttl(struct cli *cli, int, char **argv)
 {
 	struct client_rule rule = { .given = GIVEN_TTL };
 	const int action = cli_choice(cli, 'a');
@@ -175,7 +175,7 @@ static void print_no_ttl(const struct policy_command *s)
 		TEXT_PATH(s->path));
 }
 
-int cmd_unset_ttl(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_unset_ttl(struct cli *cli, int, char **argv)
 {
 	const struct client_rule rule = { .given = GIVEN_TTL };
 
@@ -211,7 +211,7 @@ static void print_replication(const struct policy_command *s)
 		fprintf(s->cli->out, "replicationMin was set to %u\n", r->min);
 }
 
-int cmd_set_replication(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_set_replication(struct cli *cli, int, char **argv)
 {
 	const char *min = cli_flag_value(cli, OPT_MIN);
 	const char *max = cli_flag_value(cli, OPT_MAX);
@@ -249,7 +249,7 @@ static void print_quota(const struct policy_command *s)
 		fprintf(s->cli->out, "%s has no quota\n", TEXT_PATH(s->path));
 }
 
-int cmd_set_quota(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_set_quota(struct cli *cli, int, char **argv)
 {
 	struct client_rule rule = { .given = GIVEN_QUOTA };
 
@@ -274,7 +274,7 @@ static void print_write_type(const struct policy_command *s)
 			TEXT_PATH(s->path));
 }
 
-int cmd_set_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_set_write_type(struct cli *cli, int, char **argv)
 {
 	struct client_rule rule = { .given = GIVEN_WRITE_TYPE };
 	enum write_type type;
@@ -285,7 +285,7 @@ int cmd_set_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	return set_policy(cli, argv[0], &rule, print_write_type);
 }
 
-int cmd_unset_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_unset_write_type(struct cli *cli, int, char **argv)
 {
 	const struct client_rule rule = { .given = GIVEN_WRITE_TYPE };
 

@@ -115,7 +115,7 @@ static int recover_run(struct recover_command *c)
 	return CLI_DONE;
 }
 
-int cmd_recover(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_recover(struct cli *cli, int, char **argv)
 {
 	struct recover_command c = { .cli = cli };
 	int status;

@@ -614,7 +614,7 @@ static int create_check_mounts(struct creation *c)
 
 static int create_run(struct creation *c)
 {
-	static int (*const steps[])(struct creation * c) = {
+	static int (*const steps[])(struct creation *c) = {
 		create_check_source,   create_check_mounts,
 		create_check_manifest, create_check_complete,
 		create_open_sorter,    create_persist,
@@ -637,7 +637,7 @@ static int create_run(struct creation *c)
 	return rv < 0 ? cli_failed(c->cli) : rv;
 }
 
-int cmd_snapshot_create(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_snapshot_create(struct cli *cli, int, char **argv)
 {
 	struct creation c = {
 		.cli = cli,

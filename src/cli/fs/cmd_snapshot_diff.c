@@ -177,7 +177,7 @@ static int diff_summarize(struct diff *d)
 						    : DIFF_EQUAL;
 }
 
-int cmd_snapshot_diff(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_snapshot_diff(struct cli *cli, int, char **argv)
 {
 	struct diff d = { .cli = cli };
 	int status = DIFF_ERROR;

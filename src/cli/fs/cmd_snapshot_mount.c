@@ -261,7 +261,7 @@ static int take_arguments(struct snapshot_mount *m, char **argv)
 	return rv;
 }
 
-int cmd_snapshot_mount(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_snapshot_mount(struct cli *cli, int, char **argv)
 {
 	struct snapshot_mount m = { .cli = cli,
 				    .audience = { geteuid(), getegid(), 0 } };

@@ -284,7 +284,7 @@ static int verify_run(struct verification *v)
 							   : VERIFY_INTACT);
 }
 
-int cmd_snapshot_verify(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_snapshot_verify(struct cli *cli, int, char **argv)
 {
 	const char *from = cli_flag_value(cli, 'm');
 	struct verification v = {

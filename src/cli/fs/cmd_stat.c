@@ -215,7 +215,7 @@ static int on_stat(void *arg, const void *reply)
 	return 0;
 }
 
-int cmd_stat(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_stat(struct cli *cli, int, char **argv)
 {
 	return cli_stat(cli, argv[0], on_stat, cli);
 }

@@ -109,7 +109,7 @@ static int print_result(const struct sync_command *s)
 	return CLI_DONE;
 }
 
-int cmd_sync_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_sync_metadata(struct cli *cli, int, char **argv)
 {
 	struct sync_command s = { .cli = cli };
 	char *path;

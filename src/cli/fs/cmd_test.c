@@ -24,7 +24,7 @@ static int on_self(void *arg, const struct dirent *e)
 	return 0;
 }
 
-static int on_entry(void *arg, const struct dirent *e ATTR_UNUSED)
+static int on_entry(void *arg, const struct dirent *)
 {
 	((struct test *)arg)->has_entries = true;
 	return -ECANCELED; /* one is enough */
@@ -60,7 +60,7 @@ static bool answer(const struct test *t, int letter)
 	}
 }
 
-int cmd_test(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+int cmd_test(struct cli *cli, int, char **argv)
 {
 	struct test t = { 0 };
 	bool yes;

@@ -2,7 +2,6 @@
 
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Returns whether the text is an octal mode, which is independent of the

@@ -132,8 +132,8 @@ static int status_of(const struct file_walk *w)
 	return !w->failed ? CLI_DONE : w->files ? CLI_PARTLY : CLI_FAILED;
 }
 
-static int count_cached(struct file_walk *w, const char *path ATTR_UNUSED,
-			int fd, uint64_t size)
+static int count_cached(struct file_walk *w, const char *, int fd,
+			uint64_t size)
 {
 	struct file_cached c = { 0 };
 	const int rv = ioctl(fd, FILE_CACHED_IOCTL, &c) < 0 ? -errno : 0;

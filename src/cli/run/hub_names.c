@@ -79,8 +79,8 @@ int hub_names_choose(struct run_settings *s, const struct run_options *o,
 
 /* ---- the folder of links ---- */
 
-static int remove_entry(const char *path, const struct stat *st ATTR_UNUSED,
-			int type ATTR_UNUSED, struct FTW *at ATTR_UNUSED)
+static int remove_entry(const char *path, const struct stat *, int,
+			struct FTW *)
 {
 	remove(path);
 	return 0;

@@ -1,8 +1,6 @@
 /* The command line of `acached run`. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cli/run/meeting/launcher.h"
 
 /* Exit statuses, as those of env(1). */

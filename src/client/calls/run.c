@@ -16,7 +16,7 @@
 /* Every mutating request starts with its origin, so client_run() can set it
  * through `request.origin`. */
 #define ORIGIN_IS_FIRST(name) \
-	_Static_assert(offsetof(struct name##_request, origin) == 0, #name)
+	static_assert(offsetof(struct name##_request, origin) == 0, #name)
 
 ORIGIN_IS_FIRST(cancel_job);
 ORIGIN_IS_FIRST(mount);

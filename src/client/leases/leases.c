@@ -671,8 +671,7 @@ static void on_retry(struct timer *t)
 	renew(container_of(t, struct leases, retry_timer));
 }
 
-static void on_left(struct cluster_call *call, int code ATTR_UNUSED,
-		    const void *reply ATTR_UNUSED)
+static void on_left(struct cluster_call *call, int, const void *)
 {
 	struct leases *l = container_of(call, struct leases, call);
 

@@ -47,8 +47,8 @@ struct locks_memory {
 	struct lock_snapshot tables[2];
 };
 
-_Static_assert(sizeof(struct locks_memory) <= LOCKS_MEMORY,
-	       "LOCKS_MEMORY is too small");
+static_assert(sizeof(struct locks_memory) <= LOCKS_MEMORY,
+	      "LOCKS_MEMORY is too small");
 
 struct locks {
 	struct client *client;

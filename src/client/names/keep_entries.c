@@ -20,8 +20,7 @@ struct keep_report {
 	struct client *client;
 };
 
-static void on_kept(struct cluster_call *call, int code ATTR_UNUSED,
-		    const void *reply ATTR_UNUSED)
+static void on_kept(struct cluster_call *call, int, const void *)
 {
 	struct keep_report *r = container_of(call, struct keep_report, call);
 

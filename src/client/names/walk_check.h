@@ -24,7 +24,7 @@ struct walk_check {
 	/* A walk that begins above the caller's scope has several roots. */
 	struct walk_root {
 		uint64_t id, began, read;
-	} * roots;
+	} *roots;
 	size_t n_roots;
 	size_t unasked; /* roots that are left in this round of calls */
 	size_t pages;   /* since the last round began */

@@ -11,8 +11,7 @@
 #define LOG_MODULE "client"
 #include "runtime/report/log.h"
 
-static void on_checked(struct cluster_call *call, int code ATTR_UNUSED,
-		       const void *reply ATTR_UNUSED)
+static void on_checked(struct cluster_call *call, int, const void *)
 {
 	free(call);
 }

@@ -8,8 +8,7 @@
 #include "base/mem.h"
 #include "client/internal.h"
 
-static void on_expected(struct cluster_call *call, int code ATTR_UNUSED,
-			const void *reply ATTR_UNUSED)
+static void on_expected(struct cluster_call *call, int, const void *)
 {
 	struct client *c = call->how.context;
 

@@ -88,7 +88,7 @@ int client_grant_open_direct(const struct client_grant *g)
 bool client_grant_has_failed(const struct client_grant *g)
 {
 	enum { SECTOR_MAX = 4096 };
-	_Alignas(SECTOR_MAX) char buf[SECTOR_MAX];
+	alignas(SECTOR_MAX) char buf[SECTOR_MAX];
 	const int fd = client_grant_open_direct(g);
 	const bool failed =
 		pread(fd < 0 ? g->fd : fd, buf, sizeof(buf), 0) < 0 &&

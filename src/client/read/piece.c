@@ -185,8 +185,7 @@ static void record_reply(struct read_piece *p, struct cluster_call *call,
 
 /* ---- read-ahead that a program comes to wait for ---- */
 
-static void on_promoted(struct cluster_call *call, int code ATTR_UNUSED,
-			const void *reply ATTR_UNUSED)
+static void on_promoted(struct cluster_call *call, int, const void *)
 {
 	struct client *c = call->how.context;
 

@@ -293,8 +293,7 @@ void draft_continue(struct draft *d)
 	d->on_progress(d);
 }
 
-void draft_on_worker_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
-			 const struct err *err ATTR_UNUSED)
+void draft_on_worker_set(struct peer_set_wait *wait, int, const struct err *)
 {
 	struct draft *d = container_of(wait, struct draft, set_wait);
 

@@ -84,8 +84,7 @@ static size_t next_len(const struct edit *e)
 }
 
 /* A short read is harmless: a later edit truncates the missing part. */
-static void on_read(struct cluster_call *call, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_read(struct cluster_call *call, int code, const void *)
 {
 	struct merge *m = container_of(call, struct merge, call);
 	struct edit *e = &m->edits[m->at];

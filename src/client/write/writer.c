@@ -135,8 +135,7 @@ static void end_read(struct writer_read *r, ssize_t n, const struct err *err)
 	op->done(op, n == -ENODATA ? -EIO : n);
 }
 
-static void on_draft_read(struct cluster_call *call, int code,
-			  const void *reply ATTR_UNUSED)
+static void on_draft_read(struct cluster_call *call, int code, const void *)
 {
 	end_read(container_of(call, struct writer_read, call),
 		 code ? code : (ssize_t)call->pending.data_got, &call->err);

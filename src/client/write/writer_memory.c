@@ -37,17 +37,17 @@ struct writer_memory {
 		_Atomic uint64_t last;
 		uint64_t after, start, end;
 	} span;
-	_Alignas(64) char ring[RING_BYTES];
+	alignas(64) char ring[RING_BYTES];
 };
 
-_Static_assert(sizeof(struct writer_memory) <= WRITER_MEMORY,
-	       "WRITER_MEMORY is too small");
-_Static_assert(offsetof(struct writer_memory, edits) <= WRITER_HEAD,
-	       "WRITER_HEAD is too small for the state");
-_Static_assert(offsetof(struct writer_memory, ring) -
-			       offsetof(struct writer_memory, span) <
-		       64,
-	       "the span has moved the ring");
+static_assert(sizeof(struct writer_memory) <= WRITER_MEMORY,
+	      "WRITER_MEMORY is too small");
+static_assert(offsetof(struct writer_memory, edits) <= WRITER_HEAD,
+	      "WRITER_HEAD is too small for the state");
+static_assert(offsetof(struct writer_memory, ring) -
+			      offsetof(struct writer_memory, span) <
+		      64,
+	      "the span has moved the ring");
 
 struct writer_memory *writer_memory_init(void *bytes)
 {

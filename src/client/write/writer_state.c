@@ -9,9 +9,9 @@
 
 #include <stddef.h>
 
-_Static_assert(offsetof(struct writer_state, lock_session) ==
-		       offsetof(struct writer_state, saved_replaces) + 8,
-	       "the saved layout must not change");
+static_assert(offsetof(struct writer_state, lock_session) ==
+		      offsetof(struct writer_state, saved_replaces) + 8,
+	      "the saved layout must not change");
 
 static const unsigned first_commit_transitions[] = {
 	[FIRST_COMMIT_DONE] = TO(FIRST_COMMIT_DONE),

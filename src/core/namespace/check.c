@@ -255,8 +255,7 @@ uint64_t namespace_fsck(const struct namespace *ns,
 	return s.n_found;
 }
 
-static void fail(void *owner ATTR_UNUSED, const char *what ATTR_UNUSED,
-		 uint64_t id ATTR_UNUSED)
+static void fail(void *, const char *, uint64_t)
 {
 	assert(!"the tree is consistent");
 }

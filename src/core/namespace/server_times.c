@@ -8,7 +8,7 @@
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/uncompared.h"
 
-_Static_assert(sizeof(void *) == sizeof(uint64_t), "a map's value is a time");
+static_assert(sizeof(void *) == sizeof(uint64_t), "a map's value is a time");
 
 void server_times_close(struct server_times *t)
 {

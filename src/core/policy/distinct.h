@@ -9,7 +9,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DISTINCT_PAGE (UINT64_C(128) << 10)

@@ -322,9 +322,8 @@ struct limits {
 static struct limits retain_limits(const struct retain *r,
 				   const struct evict_need *need)
 {
-	struct limits l = {
-		{ [RANK_IDLE] = UINT64_MAX, [RANK_EXPIRED] = UINT64_MAX }
-	};
+	struct limits l = { { [RANK_IDLE] = UINT64_MAX,
+			      [RANK_EXPIRED] = UINT64_MAX } };
 	uint64_t *before = l.before;
 
 	if (need->kind == EVICT_SPECULATIVE)

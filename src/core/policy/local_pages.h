@@ -25,7 +25,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The last two files that a process has read, the latest first.  Zero it. */

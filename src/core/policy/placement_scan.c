@@ -62,9 +62,9 @@ static unsigned scan_portable(const struct placement_key *key,
 
 #ifdef __x86_64__
 
-_Static_assert(sizeof(struct placement_worker) == 16 &&
-		       offsetof(struct placement_worker, weight) == 8,
-	       "the vector code loads a worker as two 64-bit lanes");
+static_assert(sizeof(struct placement_worker) == 16 &&
+		      offsetof(struct placement_worker, weight) == 8,
+	      "the vector code loads a worker as two 64-bit lanes");
 
 #define AVX2   __attribute__((target("avx2")))
 #define AVX512 __attribute__((target("avx512f,avx512dq")))

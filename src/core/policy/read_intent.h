@@ -2,7 +2,6 @@
  * program has asked for every byte, and that the worker predicts the next. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The fields are those of the call `read` (wire/worker_calls.h). */

@@ -11,7 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SIGHTINGS_SLOTS (UINT32_C(1) << 28)

@@ -20,7 +20,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define STORAGE_WINDOW_MIN (UINT64_C(16) << 20)

@@ -22,7 +22,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A job refuses at most this part of its capacity after its last find. */

@@ -10,7 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { TREE_SCOPES = 3, TREE_STREAKS = 4096 };

@@ -38,8 +38,7 @@ void csi_process_fail(const struct err *err)
 }
 
 /* Further signals stay blocked: an early exit could break the mountpoints. */
-static void csi_process_on_signal(void *owner ATTR_UNUSED, int fd,
-				  unsigned events ATTR_UNUSED)
+static void csi_process_on_signal(void *, int fd, unsigned)
 {
 	const int number = role_next_signal(fd);
 
@@ -62,15 +61,14 @@ static int csi_process_watch_signals(struct err *err)
 	return 0;
 }
 
-static int csi_process_health(void *owner ATTR_UNUSED, struct err *err)
+static int csi_process_health(void *, struct err *err)
 {
 	if (role_phase() == ROLE_STOPPING)
 		return err_set(err, -ESHUTDOWN, "the process is stopping");
 	return process.hooks->check(err);
 }
 
-static enum http_state csi_process_state(void *owner ATTR_UNUSED,
-					 struct err *why)
+static enum http_state csi_process_state(void *, struct err *why)
 {
 	if (role_phase() == ROLE_STOPPING)
 		return HTTP_DRAINING;

@@ -26,8 +26,8 @@ struct loop *csi_process_start(const struct role_env *env,
 
 /* Prints the `ready` line, with `addresses` ("KEY=ADDRESS ...", or ""), and
  * runs the loop. */
-_Noreturn void csi_process_run(const char *addresses);
+[[noreturn]] void csi_process_run(const char *addresses);
 
-_Noreturn void csi_process_exit(void);
+[[noreturn]] void csi_process_exit(void);
 /* Logs why the process cannot start, and exits. */
-_Noreturn void csi_process_fail(const struct err *err);
+[[noreturn]] void csi_process_fail(const struct err *err);

@@ -12,9 +12,8 @@
 
 #define NO_SUCH_VOLUME "there is no such provisioned volume: check its ID"
 
-static void controller_get_capabilities(void *driver ATTR_UNUSED,
-					struct grpc_call *call,
-					const void *request ATTR_UNUSED)
+static void controller_get_capabilities(void *, struct grpc_call *call,
+					const void *)
 {
 	static const Csi__ControllerRpc__Type types[] = {
 		CSI__CONTROLLER_RPC__TYPE__CREATE_DELETE_VOLUME,
@@ -115,8 +114,7 @@ static void expand_reply(struct controller_job *j)
 	controller_job_reply(j, &response.base);
 }
 
-static void expand_on_quota(struct controller_job *j, int code,
-			    const void *reply ATTR_UNUSED)
+static void expand_on_quota(struct controller_job *j, int code, const void *)
 {
 	if (code)
 		controller_job_fail_to(j, "set its quota", code);
@@ -171,8 +169,7 @@ static void controller_expand(void *driver, struct grpc_call *call,
 				     expand_on_found);
 }
 
-int csi_controller_start(const struct csi_driver *d,
-			 struct err *err ATTR_UNUSED)
+int csi_controller_start(const struct csi_driver *d, struct err *)
 {
 	static const struct grpc_method methods[] = {
 		{ "/csi.v1.Controller/ControllerGetCapabilities", NULL,

@@ -166,8 +166,7 @@ static void create_reply(struct create_job *c)
 }
 
 /* It does not matter whether there was a temporary directory to remove. */
-static void create_answer(struct controller_job *j, int code ATTR_UNUSED,
-			  const void *reply ATTR_UNUSED)
+static void create_answer(struct controller_job *j, int, const void *)
 {
 	const Csi__CreateVolumeRequest *r = j->request;
 	struct create_job *c = create_job_of(j);
@@ -217,8 +216,7 @@ static bool create_goes_on(struct create_job *c, int code, const char *action)
 	return code == 0;
 }
 
-static void create_on_renamed(struct controller_job *j, int code,
-			      const void *reply ATTR_UNUSED)
+static void create_on_renamed(struct controller_job *j, int code, const void *)
 {
 	struct create_job *c = create_job_of(j);
 
@@ -229,8 +227,7 @@ static void create_on_renamed(struct controller_job *j, int code,
 	controller_job_find(j);
 }
 
-static void create_on_quota(struct controller_job *j, int code,
-			    const void *reply ATTR_UNUSED)
+static void create_on_quota(struct controller_job *j, int code, const void *)
 {
 	struct create_job *c = create_job_of(j);
 
@@ -243,8 +240,7 @@ static void create_on_quota(struct controller_job *j, int code,
 			create_on_renamed);
 }
 
-static void create_on_marked(struct controller_job *j, int code,
-			     const void *reply ATTR_UNUSED)
+static void create_on_marked(struct controller_job *j, int code, const void *)
 {
 	struct create_job *c = create_job_of(j);
 
@@ -254,8 +250,7 @@ static void create_on_marked(struct controller_job *j, int code,
 				   create_on_quota);
 }
 
-static void create_on_checked(struct controller_job *j, int code,
-			      const void *reply ATTR_UNUSED)
+static void create_on_checked(struct controller_job *j, int code, const void *)
 {
 	struct create_job *c = create_job_of(j);
 	const struct xattr marker = {
@@ -303,8 +298,7 @@ static struct client_operation create_directory(const char *path, uint32_t mode)
 					 .parents = true });
 }
 
-static void create_on_parent(struct controller_job *j, int code,
-			     const void *reply ATTR_UNUSED)
+static void create_on_parent(struct controller_job *j, int code, const void *)
 {
 	struct create_job *c = create_job_of(j);
 

@@ -43,14 +43,12 @@ static bool delete_goes_on(struct controller_job *j, int code,
 }
 
 /* The volume is gone even if its cached files are pinned, or are many. */
-static void delete_on_freed(struct controller_job *j, int code ATTR_UNUSED,
-			    const void *reply ATTR_UNUSED)
+static void delete_on_freed(struct controller_job *j, int, const void *)
 {
 	controller_job_reply(j, NULL);
 }
 
-static void delete_on_unmarked(struct controller_job *j, int code,
-			       const void *reply ATTR_UNUSED)
+static void delete_on_unmarked(struct controller_job *j, int code, const void *)
 {
 	if (!delete_goes_on(j, code,
 			    "remove the volume mark from its directory"))
@@ -60,8 +58,7 @@ static void delete_on_unmarked(struct controller_job *j, int code,
 			   delete_on_freed);
 }
 
-static void delete_on_quota(struct controller_job *j, int code,
-			    const void *reply ATTR_UNUSED)
+static void delete_on_quota(struct controller_job *j, int code, const void *)
 {
 	const struct xattr marker = {
 		.name = { VOLUME_MARKER_NAME, strlen(VOLUME_MARKER_NAME) },
@@ -76,8 +73,7 @@ static void delete_on_quota(struct controller_job *j, int code,
 			delete_on_unmarked);
 }
 
-static void delete_on_removed(struct controller_job *j, int code,
-			      const void *reply ATTR_UNUSED)
+static void delete_on_removed(struct controller_job *j, int code, const void *)
 {
 	if (!j->volume.delete_data && (code == -ENOTEMPTY || code == -EBUSY)) {
 		controller_job_run(j, controller_set_quota(j->id, 0),

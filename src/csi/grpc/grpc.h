@@ -17,7 +17,6 @@
 #pragma once
 
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 #include "base/err.h"
 #include "runtime/loop/loop.h"

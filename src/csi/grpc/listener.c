@@ -120,8 +120,7 @@ struct grpc_listener {
 
 /* Without room for a connection, clients wait in the backlog until the next
  * check. */
-static void grpc_listener_accept(void *owner, int fd,
-				 unsigned events ATTR_UNUSED)
+static void grpc_listener_accept(void *owner, int fd, unsigned)
 {
 	struct grpc_listener *l = owner;
 	int accepted;

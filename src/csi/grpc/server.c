@@ -103,12 +103,12 @@ const char *grpc_code_name(enum grpc_code code)
 
 /* ---- calls ---- */
 
-static void *grpc_request_alloc(void *data ATTR_UNUSED, size_t size)
+static void *grpc_request_alloc(void *, size_t size)
 {
 	return malloc(size);
 }
 
-static void grpc_request_free(void *data ATTR_UNUSED, void *p)
+static void grpc_request_free(void *, void *p)
 {
 	secret_wipe(p, malloc_usable_size(p));
 	free(p);

@@ -113,8 +113,7 @@ static void grpc_stream_submit(struct grpc_stream *st,
 static ssize_t grpc_stream_read_response(nghttp2_session *http2, int32_t id,
 					 uint8_t *to, size_t room,
 					 uint32_t *flags,
-					 nghttp2_data_source *source,
-					 void *session ATTR_UNUSED)
+					 nghttp2_data_source *source, void *)
 {
 	const nghttp2_nv status = grpc_header("grpc-status", "0");
 	struct grpc_stream *st = source->ptr;
@@ -228,8 +227,8 @@ static bool grpc_text_is(const uint8_t *text, size_t len, const char *word)
 
 static int grpc_on_header(nghttp2_session *http2, const nghttp2_frame *frame,
 			  const uint8_t *name, size_t name_len,
-			  const uint8_t *value, size_t len,
-			  uint8_t flags ATTR_UNUSED, void *session)
+			  const uint8_t *value, size_t len, uint8_t,
+			  void *session)
 {
 	struct grpc_stream *st = grpc_stream_find(http2, frame->hd.stream_id);
 	const struct grpc_session *s = session;
@@ -310,9 +309,8 @@ static void grpc_stream_check_prefix(struct grpc_stream *st)
 	}
 }
 
-static int grpc_on_data(nghttp2_session *http2, uint8_t flags ATTR_UNUSED,
-			int32_t id, const uint8_t *data, size_t len,
-			void *session ATTR_UNUSED)
+static int grpc_on_data(nghttp2_session *http2, uint8_t, int32_t id,
+			const uint8_t *data, size_t len, void *)
 {
 	struct grpc_stream *st = grpc_stream_find(http2, id);
 
@@ -384,8 +382,7 @@ static bool grpc_ends_stream(const nghttp2_frame *frame)
 }
 
 static int grpc_on_frame_received(nghttp2_session *http2,
-				  const nghttp2_frame *frame,
-				  void *session ATTR_UNUSED)
+				  const nghttp2_frame *frame, void *)
 {
 	struct grpc_stream *st = grpc_stream_find(http2, frame->hd.stream_id);
 
@@ -398,8 +395,7 @@ static int grpc_on_frame_received(nghttp2_session *http2,
 
 /* After an early failure, tells the client to stop sending its request. */
 static int grpc_on_frame_sent(nghttp2_session *http2,
-			      const nghttp2_frame *frame,
-			      void *session ATTR_UNUSED)
+			      const nghttp2_frame *frame, void *)
 {
 	const int32_t id = frame->hd.stream_id;
 
@@ -423,9 +419,8 @@ static void grpc_stream_free(struct grpc_stream *st)
 	free(st);
 }
 
-static int grpc_on_stream_closed(nghttp2_session *http2, int32_t id,
-				 uint32_t error ATTR_UNUSED,
-				 void *session ATTR_UNUSED)
+static int grpc_on_stream_closed(nghttp2_session *http2, int32_t id, uint32_t,
+				 void *)
 {
 	struct grpc_stream *st = grpc_stream_find(http2, id);
 

@@ -1,6 +1,5 @@
 #include "csi/grpc/strings.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 static bool grpc_read_varint(const uint8_t **at, const uint8_t *end,

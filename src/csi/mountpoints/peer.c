@@ -78,8 +78,7 @@ static bool csi_peer_read(struct csi_peer *p)
 	return rv == -ETIMEDOUT || rv == -EAGAIN;
 }
 
-static void csi_peer_on_event(void *owner, int fd ATTR_UNUSED,
-			      unsigned events ATTR_UNUSED)
+static void csi_peer_on_event(void *owner, int, unsigned)
 {
 	struct csi_peer *p = owner;
 
@@ -98,8 +97,7 @@ static void csi_peer_open(struct csi_peer *p, int fd)
 }
 
 /* Only one driver has the state directory, so the earlier one has exited. */
-static void csi_peer_on_connection(void *owner, int listener,
-				   unsigned events ATTR_UNUSED)
+static void csi_peer_on_connection(void *owner, int listener, unsigned)
 {
 	const int fd =
 		accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);

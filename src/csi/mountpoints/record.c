@@ -136,10 +136,8 @@ int record_write(const struct record *r, const char *token, struct err *err)
 		  : 0;
 }
 
-static int record_remove_entry(const char *path,
-			       const struct stat *st ATTR_UNUSED,
-			       int type ATTR_UNUSED,
-			       struct FTW *walk ATTR_UNUSED)
+static int record_remove_entry(const char *path, const struct stat *, int,
+			       struct FTW *)
 {
 	return remove(path) < 0 && errno != ENOENT ? -1 : 0;
 }

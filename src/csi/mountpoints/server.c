@@ -195,7 +195,7 @@ struct server_launch {
 };
 
 /* It makes only system calls: other threads may have held locks at the fork. */
-static _Noreturn void server_exec(const struct server_launch *l)
+[[noreturn]] static void server_exec(const struct server_launch *l)
 {
 	const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 	const int above = SPAWN_FIRST_FD + 2;
@@ -292,7 +292,7 @@ static void server_take_notification(struct server *s, const char *text, int fd)
 /* Returns false if no notification is waiting. */
 static bool server_receive(struct server *s)
 {
-	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+	alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
 	char text[1024];
 	struct iovec iov = { text, sizeof(text) - 1 };
 	struct msghdr msg = { .msg_iov = &iov,
@@ -313,8 +313,7 @@ static bool server_receive(struct server *s)
 	return true;
 }
 
-static void server_on_notification(void *owner, int fd ATTR_UNUSED,
-				   unsigned events ATTR_UNUSED)
+static void server_on_notification(void *owner, int, unsigned)
 {
 	while (server_receive(owner))
 		;
@@ -333,8 +332,7 @@ static void server_free(struct server *s)
 	free(s);
 }
 
-static void server_on_exit(void *owner, int fd ATTR_UNUSED,
-			   unsigned events ATTR_UNUSED)
+static void server_on_exit(void *owner, int, unsigned)
 {
 	struct server *s = owner;
 	int status = -1;

@@ -13,8 +13,7 @@
 static struct node_service node;
 static void (*node_on_stopped)(void);
 
-static void node_serve_info(void *service, struct grpc_call *call,
-			    const void *request ATTR_UNUSED)
+static void node_serve_info(void *service, struct grpc_call *call, const void *)
 {
 	const struct node_service *s = service;
 	Csi__NodeGetInfoResponse info = CSI__NODE_GET_INFO_RESPONSE__INIT;
@@ -25,9 +24,8 @@ static void node_serve_info(void *service, struct grpc_call *call,
 
 /* Without VOLUME_MOUNT_GROUP, the kubelet would apply fsGroup by changing every
  * file of the volume. */
-static void node_serve_capabilities(void *service ATTR_UNUSED,
-				    struct grpc_call *call,
-				    const void *request ATTR_UNUSED)
+static void node_serve_capabilities(void *, struct grpc_call *call,
+				    const void *)
 {
 	static const Csi__NodeRpc__Type types[] = {
 		CSI__NODE_RPC__TYPE__GET_VOLUME_STATS,
@@ -108,7 +106,7 @@ void csi_node_list_volumes(struct volume_metrics *v)
 	}
 }
 
-static void node_on_left(void *owner ATTR_UNUSED)
+static void node_on_left(void *)
 {
 	node_on_stopped();
 }

@@ -63,8 +63,7 @@ static int probe_ask(const struct probe *p, pid_t parent, struct statfs *out)
 
 static int probe_join_child(struct prober *prober, struct probe *p);
 
-static void probe_on_exit(void *owner, int fd ATTR_UNUSED,
-			  unsigned events ATTR_UNUSED)
+static void probe_on_exit(void *owner, int, unsigned)
 {
 	struct probe_child *c = owner;
 	struct list *link;

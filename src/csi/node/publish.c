@@ -166,7 +166,7 @@ static void publish_on_bound(struct task *t)
 
 /* A container's start would hang or fail on a mountpoint that does not work. */
 static void publish_on_mountpoint_probed(struct probe *probe, int code,
-					 const struct statfs *st ATTR_UNUSED)
+					 const struct statfs *)
 {
 	struct publish *p = container_of(probe, struct publish, probe);
 	struct node_service *s = p->change.service;
@@ -256,7 +256,7 @@ static int publish_check_same(struct publish *p)
 }
 
 static void publish_on_target_probed(struct probe *probe, int code,
-				     const struct statfs *st ATTR_UNUSED)
+				     const struct statfs *)
 {
 	struct publish *p = container_of(probe, struct publish, probe);
 

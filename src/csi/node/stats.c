@@ -7,6 +7,7 @@
  * and to the program that the chart names, which creates an event of the pod.
  */
 #include <errno.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -45,8 +46,9 @@ static void stats_fail_not_found(struct stats *s)
 
 static int64_t stats_amount(uint64_t count, uint64_t unit)
 {
-	return unit && count > INT64_MAX / unit ? INT64_MAX
-						: (int64_t)(count * unit);
+	int64_t amount;
+
+	return ckd_mul(&amount, count, unit) ? INT64_MAX : amount;
 }
 
 static Csi__VolumeUsage stats_usage(Csi__VolumeUsage__Unit unit, uint64_t size,

@@ -119,7 +119,7 @@ static void sweep_put(struct sweep *s)
 }
 
 static void sweep_on_stopped(struct csi_mountpoint_request *r, int code,
-			     const struct csi_mountpoint *m ATTR_UNUSED)
+			     const struct csi_mountpoint *)
 {
 	struct candidate *c = container_of(r, struct candidate, stop);
 

@@ -232,7 +232,7 @@ static void stat_await_pages(struct request *r)
 }
 
 /* Only the program gets these attributes; the kernel ignores them. */
-static void stat_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void stat_answer(struct request *r, const void *)
 {
 	fuse_reply_attr(r->req, r->more, 0);
 }

@@ -32,7 +32,7 @@
 
 enum { DOTS = 2 }; /* "." and ".." have the first offsets */
 
-_Static_assert(SNAPSHOT_ROOT == FUSE_ROOT_ID, "the root ids must match");
+static_assert(SNAPSHOT_ROOT == FUSE_ROOT_ID, "the root ids must match");
 
 static struct snapshot *snapshot_of(fuse_req_t req)
 {
@@ -173,7 +173,7 @@ static void attr_fail(struct request *r, int code)
 }
 
 static void dataset_getattr(fuse_req_t req, fuse_ino_t node,
-			    struct fuse_file_info *fi ATTR_UNUSED)
+			    struct fuse_file_info *)
 {
 	static const struct request_ops ops = {
 		"getattr",
@@ -253,8 +253,7 @@ static void listing_end(struct request *r)
 		request_go_on(list_entry(link, struct request, link), 0);
 }
 
-static void page_on_end(struct request *r, int code,
-			const void *reply ATTR_UNUSED)
+static void page_on_end(struct request *r, int code, const void *)
 {
 	if (code || !r->wait.req)
 		listing_end(r);
@@ -321,8 +320,7 @@ static void page_answer(struct request *r, const void *reply)
 }
 
 static void dataset_readdirplus(fuse_req_t req, fuse_ino_t dir, size_t size,
-				off_t off,
-				struct fuse_file_info *fi ATTR_UNUSED)
+				off_t off, struct fuse_file_info *)
 {
 	static const struct request_ops ops = {
 		"readdir",
@@ -347,8 +345,7 @@ static void dataset_readdirplus(fuse_req_t req, fuse_ino_t dir, size_t size,
 
 /* After ENOSYS the kernel sends no further opens, and keeps its cached pages
  * and listings across them. */
-static void dataset_open(fuse_req_t req, fuse_ino_t node ATTR_UNUSED,
-			 struct fuse_file_info *fi ATTR_UNUSED)
+static void dataset_open(fuse_req_t req, fuse_ino_t, struct fuse_file_info *)
 {
 	fuse_reply_err(req, ENOSYS);
 }

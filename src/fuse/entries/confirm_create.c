@@ -37,7 +37,7 @@ static void on_persisted(struct cluster_call *call, int code, const void *reply)
 	free(c);
 }
 
-static void confirmed(struct request *r, const void *reply ATTR_UNUSED)
+static void confirmed(struct request *r, const void *)
 {
 	r->ops->fail(r, 0);
 }

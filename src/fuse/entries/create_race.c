@@ -44,7 +44,7 @@ static void race_leave_to_kernel(struct request *r)
 }
 
 /* The reply has TTLs of 0, so the kernel caches neither name nor attributes. */
-static void race_opened(struct request *r, const void *reply ATTR_UNUSED)
+static void race_opened(struct request *r, const void *)
 {
 	const struct create_race *c = r->more;
 	struct node *n = nodes_get(&r->view->nodes, c->node);
@@ -104,7 +104,7 @@ static void race_got_acl(struct request *r, const void *reply)
 	race_look_up(r);
 }
 
-static void race_cleared_bits(struct request *r, const void *reply ATTR_UNUSED)
+static void race_cleared_bits(struct request *r, const void *)
 {
 	race_look_up(r);
 }

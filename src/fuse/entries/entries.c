@@ -58,7 +58,7 @@ void entry_fail(struct request *r, int code)
 
 /* ---- waiting for unmapped files ---- */
 
-static void unmapped_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void unmapped_answer(struct request *r, const void *)
 {
 	r->ops = r->next_ops;
 	r->ops->ask(r);
@@ -166,7 +166,7 @@ static void entry_reply(struct request *r, const struct attr *a)
 	fuse_reply_entry(r->req, &e);
 }
 
-static void entry_stored(struct request *r, const void *reply ATTR_UNUSED)
+static void entry_stored(struct request *r, const void *)
 {
 	entry_reply(r, r->more);
 }
@@ -215,7 +215,7 @@ static void make(fuse_req_t req, fuse_ino_t parent, const char *name,
 }
 
 static void entries_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
-			  mode_t mode, dev_t device ATTR_UNUSED)
+			  mode_t mode, dev_t)
 {
 	if (S_ISCHR(mode) || S_ISBLK(mode))
 		fuse_reply_err(req, EPERM);
@@ -418,7 +418,7 @@ static void note_renamed(struct request *r, uint64_t dir, const char *name,
 		name_cache_invalidate(r->view, dir, name);
 }
 
-static void rename_reply(struct request *r, const void *reply ATTR_UNUSED)
+static void rename_reply(struct request *r, const void *)
 {
 	const struct rename_state *m = r->more;
 
@@ -494,7 +494,7 @@ static void rename_confirmed(struct request *r, int code)
 	}
 }
 
-static void rename_stored(struct request *r, const void *reply ATTR_UNUSED)
+static void rename_stored(struct request *r, const void *)
 {
 	struct rename_state *m = r->more;
 	const uint64_t other = m->exchanged;
@@ -582,14 +582,14 @@ static void rename_ask(struct request *r)
 					       r->env->o.write_type));
 }
 
-static void synced_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void synced_answer(struct request *r, const void *)
 {
 	rename_ask(r);
 }
 
 /* A rename may publish other files too: those below a directory, or those that
  * a manifest names.  So it waits for all deferred commits. */
-static void committed_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void committed_answer(struct request *r, const void *)
 {
 	static const struct request_ops next = { "rename", rename_ask,
 						 synced_answer, NULL };
@@ -749,7 +749,7 @@ static void plan_answer(struct request *r, const void *reply)
 	request_call(r, client_persist(change_at(r), false, 0));
 }
 
-static void fsyncdir_synced(struct request *r, const void *reply ATTR_UNUSED)
+static void fsyncdir_synced(struct request *r, const void *)
 {
 	static const struct request_ops next = { "fsyncdir", plan_ask,
 						 plan_answer, fsyncdir_fail };
@@ -766,9 +766,8 @@ static void fsyncdir_sync(struct request *r)
 		      request_hold(r));
 }
 
-static void entries_fsyncdir(fuse_req_t req, fuse_ino_t ino,
-			     int datasync ATTR_UNUSED,
-			     struct fuse_file_info *fi ATTR_UNUSED)
+static void entries_fsyncdir(fuse_req_t req, fuse_ino_t ino, int,
+			     struct fuse_file_info *)
 {
 	static const struct request_ops ops = { "fsyncdir", fsyncdir_sync,
 						fsyncdir_synced, NULL };

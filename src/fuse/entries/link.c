@@ -70,12 +70,12 @@ static void link_ask(struct request *r)
 	change_call(r, client_link(from, to, r->env->o.write_type));
 }
 
-static void link_synced(struct request *r, const void *reply ATTR_UNUSED)
+static void link_synced(struct request *r, const void *)
 {
 	link_ask(r);
 }
 
-static void link_committed(struct request *r, const void *reply ATTR_UNUSED)
+static void link_committed(struct request *r, const void *)
 {
 	static const struct request_ops next = { "link", link_ask, link_synced,
 						 NULL };

@@ -89,8 +89,8 @@ struct dir {
 	bool unread; /* the page came with the open, and was not used yet */
 };
 
-_Static_assert(offsetof(struct dir, open) == 0,
-	       "fs_view.dirs points to both structs");
+static_assert(offsetof(struct dir, open) == 0,
+	      "fs_view.dirs points to both structs");
 
 void fs_metadata_init(struct fs_metadata *meta)
 {
@@ -149,8 +149,7 @@ void fs_dirs_changed(const struct fs_metadata *meta, uint64_t dir)
 				((const struct dir *)slot->value)->listed);
 }
 
-void fs_releasedir(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
-		   struct fuse_file_info *fi)
+void fs_releasedir(fuse_req_t req, fuse_ino_t, struct fuse_file_info *fi)
 {
 	struct dir *d = map_remove(&view_of(req)->dirs, fi->fh);
 

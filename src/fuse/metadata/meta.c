@@ -113,7 +113,7 @@ static const struct request_ops lookup_ops = { "lookup", lookup_ask,
 					       lookup_answer, lookup_fail };
 
 /* The directory may have been moved again during the wait. */
-static void lookup_dropped(struct request *r, const void *reply ATTR_UNUSED)
+static void lookup_dropped(struct request *r, const void *)
 {
 	r->ops = &lookup_ops;
 	r->wait.steadfast = false;
@@ -330,15 +330,14 @@ static void getattr_await_drop(struct request *r)
 			 request_go_on, request_hold(r));
 }
 
-static void getattr_dropped(struct request *r, const void *reply ATTR_UNUSED)
+static void getattr_dropped(struct request *r, const void *)
 {
 	r->ops = &getattr_ops;
 	r->wait.steadfast = false;
 	getattr_ask(r);
 }
 
-void fs_getattr(fuse_req_t req, fuse_ino_t ino,
-		struct fuse_file_info *fi ATTR_UNUSED)
+void fs_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *)
 {
 	static const struct request_ops after_drop = {
 		"getattr",

@@ -13,7 +13,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -88,10 +87,10 @@ struct node_state {
 	uint16_t other_names;    /* padding in release 0.2.0 */
 };
 
-_Static_assert(sizeof(struct node_state) == 104 &&
-		       offsetof(struct node_state, flags) == 96 &&
-		       sizeof(struct node_flags) == 6,
-	       "a new process must take over the nodes of release 0.2.0");
+static_assert(sizeof(struct node_state) == 104 &&
+		      offsetof(struct node_state, flags) == 96 &&
+		      sizeof(struct node_flags) == 6,
+	      "a new process must take over the nodes of release 0.2.0");
 
 struct node {
 	struct node_state s;

@@ -28,8 +28,8 @@ struct node_table {
 	} at[NODES_MAX];
 };
 
-_Static_assert(sizeof(struct node_table) <= MEMORY_WRITERS - MEMORY_NODES,
-	       "the node table overlaps the next region");
+static_assert(sizeof(struct node_table) <= MEMORY_WRITERS - MEMORY_NODES,
+	      "the node table overlaps the next region");
 
 static void index_node(struct nodes *t, struct node *n)
 {

@@ -21,7 +21,7 @@
 /* A handle is a sequence number, followed by the index of its entry. */
 #define INDEX_BITS    18
 #define INDEX(handle) ((uint32_t)((handle) & ((UINT64_C(1) << INDEX_BITS) - 1)))
-_Static_assert(OPEN_FILES_MAX == 1 << INDEX_BITS, "INDEX_BITS is wrong");
+static_assert(OPEN_FILES_MAX == 1 << INDEX_BITS, "INDEX_BITS is wrong");
 
 /* Stored in the memory file.  Existing fields must keep their offsets and
  * sizes, so add new ones only at the end. */
@@ -45,8 +45,8 @@ struct open_table {
 	} more[OPEN_FILES_MAX];
 };
 
-_Static_assert(sizeof(struct open_table) <= MEMORY_LONG_REQUESTS / 2,
-	       "the table of open files overlaps the next region");
+static_assert(sizeof(struct open_table) <= MEMORY_LONG_REQUESTS / 2,
+	      "the table of open files overlaps the next region");
 
 /* A version that is open, once or several times. */
 struct open_file {

@@ -181,7 +181,7 @@ static void opener_end(struct pipe_opener *o)
 	free(o);
 }
 
-static void on_opened(void *owner, int sock, unsigned events ATTR_UNUSED)
+static void on_opened(void *owner, int sock, unsigned)
 {
 	struct pipe_opener *o = owner;
 	struct control *c = o->control;

@@ -20,8 +20,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "client/client.h"
 #include "fuse/session/session.h"
 

@@ -37,7 +37,7 @@ struct prefetch {
 	/* Recently opened files, hashed by id. */
 	struct opened {
 		uint64_t id, ms;
-	} * opened;
+	} *opened;
 };
 
 /* One list. */

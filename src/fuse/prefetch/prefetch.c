@@ -187,8 +187,7 @@ void prefetch_list_advance(struct prefetch_list *o)
 	watch_set(o->watch, !o->over && can_take_more(o) ? WATCH_READ : 0);
 }
 
-static void on_readable(void *owner, int fd ATTR_UNUSED,
-			unsigned events ATTR_UNUSED)
+static void on_readable(void *owner, int, unsigned)
 {
 	struct prefetch_list *o = owner;
 

@@ -145,7 +145,7 @@ static int pager_helper_main(void *arg)
 static ssize_t pager_batch_run(struct task *t)
 {
 	struct pager_batch *b = container_of(t, struct pager_batch, task);
-	_Alignas(16) char stack[32 << 10];
+	alignas(16) char stack[32 << 10];
 	const pid_t pid = clone(pager_helper_main, stack + sizeof(stack),
 				CLONE_VM | CLONE_VFORK, b);
 

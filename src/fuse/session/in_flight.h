@@ -14,7 +14,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -32,8 +31,8 @@ struct in_flight_log {
 /* Holds long requests.  Their headers are also in the ordinary slots. */
 struct in_flight_long {
 	_Atomic uint64_t uniques[IN_FLIGHT_LONG_SLOTS]; /* 0: free */
-	_Alignas(4096) char requests[IN_FLIGHT_LONG_SLOTS]
-				    [IN_FLIGHT_LONG_REQUEST];
+	alignas(4096) char requests[IN_FLIGHT_LONG_SLOTS]
+				   [IN_FLIGHT_LONG_REQUEST];
 };
 
 /* `more` may be NULL in each: then there are no long slots. */

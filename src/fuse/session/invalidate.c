@@ -47,7 +47,7 @@ static int invalidate_in_helper(void *arg)
 static ssize_t invalidate_on_pool(struct task *t)
 {
 	struct invalidation *i = container_of(t, struct invalidation, task);
-	_Alignas(16) char stack[32 << 10];
+	alignas(16) char stack[32 << 10];
 	const pid_t pid = clone(invalidate_in_helper, stack + sizeof(stack),
 				CLONE_VM | CLONE_VFORK, i);
 

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <linux/fuse.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define UNIQUE_RESENT (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */

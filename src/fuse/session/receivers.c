@@ -105,7 +105,7 @@ struct receivers {
 	struct receiver at[];
 };
 
-static _Thread_local struct receiver *this_receiver;
+static thread_local struct receiver *this_receiver;
 
 struct receivers *receivers_new(struct loop *first, unsigned threads,
 				enum receivers_mode mode)

@@ -63,7 +63,7 @@ struct memory {
 	struct in_flight_log in_flight_log;
 	/* Requests are read to here, so that none is lost on the way to the
 	 * in-flight log.  As large as libfuse says it must be. */
-	_Alignas(4096) char rx[(1 << 20) + 4096];
+	alignas(4096) char rx[(1 << 20) + 4096];
 	/* Changes are numbered without gaps; the last ones have the uniques of
 	 * their requests here. */
 	uint64_t client, last_change, changes[CHANGES];
@@ -76,13 +76,13 @@ struct receiver_memory {
 	char rx[IN_FLIGHT_LONG_REQUEST];
 };
 
-_Static_assert(RECEIVERS_MAX * sizeof(struct receiver_memory) <=
-		       MEMORY_NODES - MEMORY_RECEIVERS,
-	       "the receivers overlap the next region");
-_Static_assert(sizeof(struct memory) <= SESSION_MEMORY, "it does not fit");
-_Static_assert(sizeof(struct in_flight_long) <=
-		       MEMORY_RECEIVERS - MEMORY_LONG_REQUESTS,
-	       "nor do they");
+static_assert(RECEIVERS_MAX * sizeof(struct receiver_memory) <=
+		      MEMORY_NODES - MEMORY_RECEIVERS,
+	      "the receivers overlap the next region");
+static_assert(sizeof(struct memory) <= SESSION_MEMORY, "it does not fit");
+static_assert(sizeof(struct in_flight_long) <=
+		      MEMORY_RECEIVERS - MEMORY_LONG_REQUESTS,
+	      "nor do they");
 
 struct session {
 	struct loop *loop;
@@ -122,11 +122,11 @@ struct late_reply {
 	} body;
 };
 
-_Static_assert(sizeof(struct late_reply) <= RECEIVER_STATE_MAX,
-	       "it is too large");
+static_assert(sizeof(struct late_reply) <= RECEIVER_STATE_MAX,
+	      "it is too large");
 
 /* While a receiver handles it: a request that needs no order. */
-static _Thread_local const struct fuse_in_header *received;
+static thread_local const struct fuse_in_header *received;
 
 void *session_owner(fuse_req_t req)
 {
@@ -489,8 +489,7 @@ static bool reply_can_wait(const struct session *s, const struct iovec *iov)
 }
 
 /* Any thread. */
-static ssize_t io_writev(int fd ATTR_UNUSED, struct iovec *iov, int n,
-			 void *userdata)
+static ssize_t io_writev(int, struct iovec *iov, int n, void *userdata)
 {
 	const size_t at = offsetof(struct late_reply, head);
 	struct session *s = userdata;
@@ -508,8 +507,7 @@ static ssize_t io_writev(int fd ATTR_UNUSED, struct iovec *iov, int n,
 }
 
 /* Never called: we read ourselves. */
-static ssize_t io_read(int fd, void *buf, size_t len,
-		       void *userdata ATTR_UNUSED)
+static ssize_t io_read(int fd, void *buf, size_t len, void *)
 {
 	return read(fd, buf, len);
 }
@@ -608,8 +606,7 @@ static bool session_needs_order(void *session,
 	       !s->o.is_at_rest(s->o.owner, head->nodeid);
 }
 
-static void on_readable(void *owner, int fd ATTR_UNUSED,
-			unsigned events ATTR_UNUSED)
+static void on_readable(void *owner, int, unsigned)
 {
 	struct session *s = owner;
 	struct memory *m = s->memory;

@@ -13,7 +13,7 @@
 
 enum { LOOK_MS = 50, WATCH_MS = 500, UNKNOWN_SIGNAL_MS = 5000 };
 
-#define BIT(sig) (UINT64_C(1) << ((sig)-1))
+#define BIT(sig) (UINT64_C(1) << ((sig) - 1))
 
 /* Which people and their tools send to end what hangs, also where the program
  * has a handler: that is to run now. */
@@ -119,7 +119,7 @@ static void look(struct timer *t)
 		w->cancel(w);
 }
 
-static void on_interrupt(fuse_req_t req ATTR_UNUSED, void *owner)
+static void on_interrupt(fuse_req_t, void *owner)
 {
 	struct wait *w = owner;
 

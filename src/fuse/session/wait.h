@@ -16,8 +16,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "fuse/session/session.h"
 
 /* Embed it in the request. */

@@ -241,8 +241,7 @@ void name_cache_invalidate(struct fs_view *view, uint64_t dir, const char *name)
 	names_set_complete(&view->names, dir, (struct lease_stamp){ 0 });
 }
 
-static void mark_removed(void *arg ATTR_UNUSED, uint64_t dir ATTR_UNUSED,
-			 struct known_name *k)
+static void mark_removed(void *, uint64_t, struct known_name *k)
 {
 	k->removed = true;
 }

@@ -331,7 +331,7 @@ void late_errors_check_name(struct fs_writes *writes, struct name_change change,
 		done(arg, 0);
 }
 
-static void late_on_pruned(void *errors, int result ATTR_UNUSED)
+static void late_on_pruned(void *errors, int)
 {
 	((struct late_errors *)errors)->pruning = false;
 }

@@ -159,12 +159,12 @@ static void on_locked(struct lock_op *op, int code)
 		refresh(k, k->node, on_refreshed);
 }
 
-static void on_signal(fuse_req_t req ATTR_UNUSED, void *arg)
+static void on_signal(fuse_req_t, void *arg)
 {
 	on_cancel(&((struct pending_lock *)arg)->wait);
 }
 
-static void sleep_for_lock(struct lock_op *op, int code ATTR_UNUSED)
+static void sleep_for_lock(struct lock_op *op, int)
 {
 	struct pending_lock *k = pending_lock_of(op);
 	fuse_req_t req = k->wait.req;

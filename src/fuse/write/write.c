@@ -34,7 +34,7 @@ static struct node *written_node(fuse_req_t req, fuse_ino_t node)
 	return n && n->write_handle ? n : NULL;
 }
 
-static void answer_done(struct request *r, const void *reply ATTR_UNUSED)
+static void answer_done(struct request *r, const void *)
 {
 	if (!setattr_drops_privileges(r))
 		fuse_reply_err(r->req, 0);
@@ -113,7 +113,7 @@ static void open_ask(struct request *r)
 			     request_go_on, request_hold(r));
 }
 
-static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void open_answer(struct request *r, const void *)
 {
 	struct node *n = nodes_get(&r->view->nodes, r->node);
 
@@ -158,7 +158,7 @@ static void open_followed(struct request *r, const void *reply)
 
 /* Runs after the set-user-ID and set-group-ID bits were cleared.  A write
  * handle without a file handle would be closed during that call. */
-static void open_privileged(struct request *r, const void *reply ATTR_UNUSED)
+static void open_privileged(struct request *r, const void *)
 {
 	static const struct request_ops next = { "open", open_ask,
 						 open_followed, NULL };
@@ -173,7 +173,7 @@ static void open_begin(struct request *r)
 		open_privileged(r, NULL);
 }
 
-static void open_committed(struct request *r, const void *reply ATTR_UNUSED)
+static void open_committed(struct request *r, const void *)
 {
 	static const struct request_ops next = { "open", open_begin,
 						 open_privileged, NULL };
@@ -188,7 +188,7 @@ struct checked_open {
 };
 
 /* revalidate_for_write() finds out whether the version is stale. */
-static void open_on_checked(struct version_check *c, bool is_stale ATTR_UNUSED)
+static void open_on_checked(struct version_check *c, bool)
 {
 	struct checked_open *o = container_of(c, struct checked_open, check);
 
@@ -232,7 +232,7 @@ static void refresh_ask(struct request *r)
 			request_hold(r));
 }
 
-static void reader_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void reader_answer(struct request *r, const void *)
 {
 	if (r->resent)
 		passthrough_release(
@@ -270,13 +270,13 @@ static void getattr_ask(struct request *r)
 				request_hold(r));
 }
 
-static void getattr_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void getattr_answer(struct request *r, const void *)
 {
 	fuse_req_interrupt_func(r->req, NULL, NULL);
 	fs_getattr(r->req, r->node, NULL);
 }
 
-static void getattr_fail(struct request *r, int code ATTR_UNUSED)
+static void getattr_fail(struct request *r, int)
 {
 	const struct attr nothing = { 0 };
 
@@ -394,7 +394,7 @@ static void read_fail(struct request *r, int code)
 static const struct request_ops read_ops = { "read", read_ask, read_answer,
 					     read_fail };
 
-static void read_refreshed(struct request *r, const void *reply ATTR_UNUSED)
+static void read_refreshed(struct request *r, const void *)
 {
 	r->ops = &read_ops;
 	if (written_node(r->req, r->node)) {
@@ -406,7 +406,7 @@ static void read_refreshed(struct request *r, const void *reply ATTR_UNUSED)
 	}
 }
 
-static void read_not_refreshed(struct request *r, int code ATTR_UNUSED)
+static void read_not_refreshed(struct request *r, int)
 {
 	read_refreshed(r, NULL);
 }
@@ -496,7 +496,7 @@ static void write_ask(struct request *r)
 					    request_go_on, request_hold(r)));
 }
 
-static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void write_answer(struct request *r, const void *)
 {
 	fuse_reply_write(r->req, r->size);
 }
@@ -507,7 +507,7 @@ static void write_fail(struct request *r, int code)
 	fs_reply_error(r->req, r->node, "write", code, &r->call.err);
 }
 
-static void write_committed(struct request *r, const void *reply ATTR_UNUSED)
+static void write_committed(struct request *r, const void *)
 {
 	static const struct request_ops next = { "write", NULL, write_answer,
 						 NULL };
@@ -607,7 +607,7 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 
 /* ---- fallocate: files are sparse, and no space is reserved ---- */
 
-static void extend_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void extend_answer(struct request *r, const void *)
 {
 	static const struct request_ops last = { "fallocate", NULL, answer_done,
 						 NULL };
@@ -633,13 +633,13 @@ static void extend_ask(struct request *r)
 				 request_go_on, request_hold(r));
 }
 
-static void zeroed_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void zeroed_answer(struct request *r, const void *)
 {
 	extend_ask(r);
 }
 
 static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
-			    off_t len, struct fuse_file_info *fi ATTR_UNUSED)
+			    off_t len, struct fuse_file_info *)
 {
 	enum { ZEROES = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE };
 	static const struct request_ops zero = { "fallocate", work_ask,
@@ -682,7 +682,7 @@ static void flush_ask(struct request *r)
 			request_hold(r));
 }
 
-static void flush_synced(struct request *r, const void *reply ATTR_UNUSED)
+static void flush_synced(struct request *r, const void *)
 {
 	static const struct request_ops last = { "flush", NULL, answer_done,
 						 NULL };
@@ -741,7 +741,7 @@ static void synced(struct request *r, const void *reply)
 		answer_done(r, reply);
 }
 
-static void fsync_committed(struct request *r, const void *reply ATTR_UNUSED)
+static void fsync_committed(struct request *r, const void *)
 {
 	static const struct request_ops next = { "fsync", NULL, synced, NULL };
 
@@ -750,9 +750,8 @@ static void fsync_committed(struct request *r, const void *reply ATTR_UNUSED)
 			   request_hold(r));
 }
 
-static void write_fsync(fuse_req_t req, fuse_ino_t ino,
-			int datasync ATTR_UNUSED,
-			struct fuse_file_info *fi ATTR_UNUSED)
+static void write_fsync(fuse_req_t req, fuse_ino_t ino, int,
+			struct fuse_file_info *)
 {
 	static const struct request_ops ops = { "fsync", commit_ask,
 						fsync_committed, NULL };

@@ -688,7 +688,7 @@ static void settle(struct write_handle *p)
 	}
 }
 
-static void on_mapping_committed(void *arg ATTR_UNUSED, int result ATTR_UNUSED)
+static void on_mapping_committed(void *, int)
 {
 }
 
@@ -863,7 +863,7 @@ static void close_all(struct task *t)
 	writers_finish(writes->env->client, write_handles->finished, writes);
 }
 
-static void on_finished(void *arg, int result ATTR_UNUSED)
+static void on_finished(void *arg, int)
 {
 	struct fs_writes *writes = arg;
 

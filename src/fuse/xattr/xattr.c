@@ -224,7 +224,7 @@ static void set_ask(struct request *r)
 	change_call(r, client_set_xattr(change_at(r), x, r->kind));
 }
 
-static void set_done(struct request *r, const void *reply ATTR_UNUSED)
+static void set_done(struct request *r, const void *)
 {
 	fuse_reply_err(r->req, 0);
 }
@@ -297,7 +297,7 @@ static void convert_ask(struct request *r)
 	request_call(r, client_plan_write(request_id(r)));
 }
 
-static void set_begin(struct request *r, const void *reply ATTR_UNUSED)
+static void set_begin(struct request *r, const void *)
 {
 	static const struct request_ops convert_ops = { "setxattr", convert_ask,
 							convert_on_attr,

@@ -241,7 +241,7 @@ void xattr_virtual_get(fuse_req_t req, fuse_ino_t node, const char *name,
 
 /* ---- setting the write type, which is in r->kind ---- */
 
-static void rule_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void rule_answer(struct request *r, const void *)
 {
 	fuse_reply_err(r->req, 0);
 }

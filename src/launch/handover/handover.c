@@ -205,7 +205,7 @@ static bool handover_admit_alone(struct launch *l)
 }
 
 /* Never returns, so its task needs no loop. */
-static ssize_t handover_watch(struct task *t ATTR_UNUSED)
+static ssize_t handover_watch(struct task *)
 {
 	struct pollfd p = { .events = POLLIN };
 	bool admitted = false;

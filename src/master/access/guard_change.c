@@ -240,7 +240,7 @@ const struct guard_rule guard_rule_commit = {
 
 /* Readers call it too, to find a file's present version.  For a file that is
  * gone, the handler's error tells the writer why. */
-static int plan_write_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int plan_write_check(struct guarded *g, struct err *)
 {
 	const uint64_t ino = g->request.plan_write.ino;
 

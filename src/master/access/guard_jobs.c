@@ -161,7 +161,7 @@ static bool jobs_may_see(const struct guarded *g, uint64_t job)
  * gives its usual error. */
 #define NO_JOB UINT64_MAX
 
-static int jobs_check_id(struct guarded *g, struct err *err ATTR_UNUSED)
+static int jobs_check_id(struct guarded *g, struct err *)
 {
 	uint64_t *id = &g->request.jobs.id;
 
@@ -190,7 +190,7 @@ const struct guard_rule guard_rule_jobs = {
 	.reply = jobs_reply,
 };
 
-static int job_found_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int job_found_check(struct guarded *g, struct err *)
 {
 	if (!jobs_may_see(g, g->request.job_found.id))
 		g->request.job_found.id = NO_JOB;
@@ -202,7 +202,7 @@ const struct guard_rule guard_rule_job_found = {
 	.check = job_found_check,
 };
 
-static int add_job_paths_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int add_job_paths_check(struct guarded *g, struct err *)
 {
 	if (!jobs_owns(g, g->request.add_job_paths.id))
 		g->request.add_job_paths.id = NO_JOB;

@@ -35,7 +35,7 @@ static int list_check_place(const struct guarded *g)
 		       : -EACCES;
 }
 
-static int list_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int list_check(struct guarded *g, struct err *)
 {
 	const struct list_request *req = &g->request.list;
 	const int rv =
@@ -112,7 +112,7 @@ static void list_reply_above(struct guarded *g)
 	struct access_place *steps = mem_array(max, sizeof(*steps));
 	struct dirent *entries = mem_array(max, sizeof(*entries));
 	struct rules *rules = mem_array(max, sizeof(*rules));
-	char(*versions)[VERSION_MAX] = mem_array(max, sizeof(*versions));
+	char (*versions)[VERSION_MAX] = mem_array(max, sizeof(*versions));
 	const size_t n_steps = list_find_steps(g, steps);
 	schema_bytes last = list_cursor(req, steps, n_steps);
 	struct list_reply r = { .id = g->place.entry.id,
@@ -236,7 +236,7 @@ const struct guard_rule guard_rule_list = {
 
 /* The caller need not come from the leader, so nothing is left unchecked.  A
  * directory above the scope is as hidden as one outside. */
-static int page_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int page_check(struct guarded *g, struct err *)
 {
 	const uint64_t token = rpc_call_principal(g->call)->token;
 	struct subject_view subject;

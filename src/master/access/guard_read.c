@@ -18,7 +18,7 @@ static void lookup_prepare(struct guarded *g)
 	req->session = guard_private_id(g, GUARD_ID_SESSION, req->session);
 }
 
-static int lookup_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int lookup_check(struct guarded *g, struct err *)
 {
 	const struct lookup_request *req = &g->request.lookup;
 
@@ -70,7 +70,7 @@ static void getattr_prepare(struct guarded *g)
 	req->session = guard_private_id(g, GUARD_ID_SESSION, req->session);
 }
 
-static int getattr_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int getattr_check(struct guarded *g, struct err *)
 {
 	return access_reach(g->ns, &g->caller, g->request.getattr.id,
 			    &g->place);
@@ -101,7 +101,7 @@ const struct guard_rule guard_rule_getattr = {
 
 /* ---- stat ---- */
 
-static int stat_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int stat_check(struct guarded *g, struct err *)
 {
 	return guard_follow_path(g, g->request.stat.path);
 }
@@ -130,7 +130,7 @@ const struct guard_rule guard_rule_stat = {
 
 /* ---- xattrs ---- */
 
-static int xattrs_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int xattrs_check(struct guarded *g, struct err *)
 {
 	return access_reach(g->ns, &g->caller, g->request.xattrs.ino,
 			    &g->place);
@@ -180,7 +180,7 @@ const struct guard_rule guard_rule_xattrs = {
 
 /* ---- file ---- */
 
-static int file_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int file_check(struct guarded *g, struct err *)
 {
 	g->request.file.next = 0;
 	g->request.file.others.n = 0;
@@ -219,7 +219,7 @@ const struct guard_rule guard_rule_file = {
 /* ---- paths ---- */
 
 /* Replaces each id by that of a name which the caller reaches, or by 0. */
-static int paths_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int paths_check(struct guarded *g, struct err *)
 {
 	schema_u64_array *ids = &g->request.paths.ids;
 	const size_t n = ids->n < GUARD_PATHS_MAX ? ids->n : GUARD_PATHS_MAX;
@@ -345,7 +345,7 @@ const struct guard_rule guard_rule_mounts = {
 
 /* ---- space ---- */
 
-static int space_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int space_check(struct guarded *g, struct err *)
 {
 	struct space_request *req = &g->request.space;
 

@@ -54,7 +54,7 @@ static void renew_locks_prepare(struct guarded *g)
 }
 
 /* A session keeps its other locks if a locked file has left its scope. */
-static int renew_locks_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int renew_locks_check(struct guarded *g, struct err *)
 {
 	schema_range_lock_array *locks = &g->request.renew_locks.locks;
 	struct range_lock *kept;
@@ -146,7 +146,7 @@ static schema_u64_array keep_reachable(const struct guarded *g,
 	return (schema_u64_array){ to, n };
 }
 
-static int keep_entries_check(struct guarded *g, struct err *err ATTR_UNUSED)
+static int keep_entries_check(struct guarded *g, struct err *)
 {
 	struct keep_entries_request *req = &g->request.keep_entries;
 	uint64_t *kept;

@@ -95,8 +95,7 @@ const struct guard_rule guard_rule_tickets = {
 };
 
 /* Only unrestricted callers get here, and workers ask them for no tickets. */
-void serve_tickets(void *role ATTR_UNUSED, struct rpc_call *call,
-		   const void *request ATTR_UNUSED)
+void serve_tickets(void *, struct rpc_call *call, const void *)
 {
 	rpc_reply(call, &(struct tickets_reply){ 0 });
 }

@@ -96,8 +96,7 @@ static void on_result(struct task *t)
 	event_request_free(p);
 }
 
-static void on_forwarded(struct rpc_pending *pending, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_forwarded(struct rpc_pending *pending, int code, const void *)
 {
 	struct event_request *p =
 		container_of(pending, struct event_request, pending);
@@ -177,8 +176,7 @@ static size_t on_piece(void *owner, struct http_exchange *ex, const char *data,
 	return len;
 }
 
-static void on_over(void *owner, struct http_exchange *ex ATTR_UNUSED,
-		    bool complete ATTR_UNUSED)
+static void on_over(void *owner, struct http_exchange *, bool)
 {
 	struct event_request *p = owner;
 

@@ -443,7 +443,7 @@ static const uint32_t *survey_keep(struct survey *s, size_t row,
 }
 
 static void survey_on_own_tests(void *owner, schema_u32_array uses,
-				const char *error ATTR_UNUSED)
+				const char *)
 {
 	struct survey *s = owner;
 

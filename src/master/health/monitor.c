@@ -23,11 +23,11 @@
 
 enum { UPDATE_MS = 500, MEMBERS_MAX = 64, PATH_SHOWN = 4096 };
 
-_Static_assert(METRIC_health_down - METRIC_health_healthy == HEALTH_DOWN,
-	       "one metric per verdict, in the same order");
-_Static_assert(METRIC_fault_storage_failing - METRIC_fault_no_leader ==
-		       HEALTH_FAULTS - 1,
-	       "one metric per fault, in the same order");
+static_assert(METRIC_health_down - METRIC_health_healthy == HEALTH_DOWN,
+	      "one metric per verdict, in the same order");
+static_assert(METRIC_fault_storage_failing - METRIC_fault_no_leader ==
+		      HEALTH_FAULTS - 1,
+	      "one metric per fault, in the same order");
 
 struct follower_progress {
 	raft_id id;
@@ -113,7 +113,7 @@ static void monitor_note_checkpoints(struct health_monitor *h,
 }
 
 static void monitor_on_probed(struct journal_req *req,
-			      const struct namespace_result *res ATTR_UNUSED)
+			      const struct namespace_result *)
 {
 	free(req);
 }

@@ -10,8 +10,8 @@
 
 enum { PATH_SHOWN = 4096 };
 
-_Static_assert(METRICS_BY_MOUNT == MOUNT_COUNTERS + 1,
-	       "one metric per counter, in the same order, and cached bytes");
+static_assert(METRICS_BY_MOUNT == MOUNT_COUNTERS + 1,
+	      "one metric per counter, in the same order, and cached bytes");
 
 /* The ids of mounts grow, and are not reused. */
 static void mount_reads_update(struct term *t)

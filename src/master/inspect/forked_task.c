@@ -15,8 +15,7 @@
 #define CHILD_S 600 /* timeout, in case a corrupt namespace has a cycle */
 
 /* A batch system may send SIGALRM to all processes of a job. */
-static void child_on_alarm(int number ATTR_UNUSED, siginfo_t *info,
-			   void *context ATTR_UNUSED)
+static void child_on_alarm(int, siginfo_t *info, void *)
 {
 	if (info->si_code == SI_KERNEL)
 		raise(SIGKILL);

@@ -55,8 +55,8 @@ static bool is_canonical(schema_bytes path)
 	       (path.len == 1 || path_trimmed(path.ptr, path.len) == path.len);
 }
 
-static int copy_check(const struct jobs *jobs ATTR_UNUSED,
-		      const struct submit_job_request *req, struct err *err)
+static int copy_check(const struct jobs *, const struct submit_job_request *req,
+		      struct err *err)
 {
 	const schema_bytes *from = &req->path, *to = req->paths.at;
 

@@ -28,8 +28,7 @@ struct use_call {
 	struct rpc_pending pending;
 };
 
-static void on_use_sent(struct rpc_pending *pending, int code ATTR_UNUSED,
-			const void *reply ATTR_UNUSED)
+static void on_use_sent(struct rpc_pending *pending, int, const void *)
 {
 	struct use_call *u = container_of(pending, struct use_call, pending);
 
@@ -88,8 +87,7 @@ static void on_keepalive(struct timer *t)
 	loop_timer_start(j->o.loop, t, DRAFT_OPEN_MS, on_keepalive);
 }
 
-static void on_synced(struct rpc_pending *pending, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_synced(struct rpc_pending *pending, int code, const void *)
 {
 	struct copy_draft_call *c =
 		container_of(pending, struct copy_draft_call, pending);

@@ -130,7 +130,7 @@ static void entry_failed(struct copy_entry *e)
 }
 
 static void on_discarded(struct journal_req *req,
-			 const struct namespace_result *res ATTR_UNUSED)
+			 const struct namespace_result *)
 {
 	entry_failed(entry_of(req));
 }

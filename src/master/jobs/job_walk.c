@@ -145,8 +145,7 @@ static void root_op_end(struct root_op *op)
 }
 
 /* After a failure, the walk lists the directory again and reports the error. */
-static void on_root_listed(struct loader_wait *wait, int code ATTR_UNUSED,
-			   const struct err *err ATTR_UNUSED)
+static void on_root_listed(struct loader_wait *wait, int, const struct err *)
 {
 	struct root_op *op = container_of(wait, struct root_op, listing);
 
@@ -570,7 +569,7 @@ uint64_t job_walk_missing_ahead(const struct job_walk *w)
 	return w->missing - w->missing_behind;
 }
 
-static void ignore_rename(void *arg ATTR_UNUSED, uint64_t ino ATTR_UNUSED)
+static void ignore_rename(void *, uint64_t)
 {
 }
 

@@ -84,8 +84,7 @@ static void job_free(struct running_job *job)
 
 /* The end. */
 
-static void on_ended(struct journal_req *req,
-		     const struct namespace_result *res ATTR_UNUSED)
+static void on_ended(struct journal_req *req, const struct namespace_result *)
 {
 	struct running_job *job = container_of(req, struct running_job, end);
 

@@ -182,8 +182,8 @@ static bool is_loading(const struct load_file *f)
 	return load_of(f)->phase == LOAD || f->reloading;
 }
 
-static void on_file_done(struct load_stream *s ATTR_UNUSED,
-			 struct file_load *load, const struct load_outcome *o)
+static void on_file_done(struct load_stream *, struct file_load *load,
+			 const struct load_outcome *o)
 {
 	struct load_file *f = container_of(load, struct load_file, load);
 

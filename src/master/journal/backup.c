@@ -28,8 +28,8 @@ struct backup_trailer {
 	uint64_t magic;
 };
 
-_Static_assert(sizeof(struct backup_trailer) == BACKUP_TRAILER_LEN,
-	       "size of the trailer");
+static_assert(sizeof(struct backup_trailer) == BACKUP_TRAILER_LEN,
+	      "size of the trailer");
 
 #define APPENDIX_MAGIC UINT64_C(0x3152455642434100) /* "\0ACBVER1" */
 #define VERSIONS_MAX   (16 << 20)

@@ -8,7 +8,6 @@
 #include <limits.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -161,15 +160,15 @@ static void each_file(struct files *f,
 		closedir(d);
 }
 
-static void remove_part(struct files *f, void *arg ATTR_UNUSED,
-			const char *name, uint64_t index ATTR_UNUSED, bool part)
+static void remove_part(struct files *f, void *, const char *name, uint64_t,
+			bool part)
 {
 	if (part)
 		unlinkat(f->dir_fd, name, 0);
 }
 
-static void find_before(struct files *f, void *arg,
-			const char *name ATTR_UNUSED, uint64_t index, bool part)
+static void find_before(struct files *f, void *arg, const char *,
+			uint64_t index, bool part)
 {
 	uint64_t *before = arg;
 

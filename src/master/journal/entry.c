@@ -22,8 +22,8 @@ struct trailer {
 	uint32_t crc, magic;
 };
 
-_Static_assert(sizeof(struct header) == ENTRY_HEADER, "the header's size");
-_Static_assert(sizeof(struct trailer) == ENTRY_TRAILER, "the trailer's size");
+static_assert(sizeof(struct header) == ENTRY_HEADER, "the header's size");
+static_assert(sizeof(struct trailer) == ENTRY_TRAILER, "the trailer's size");
 
 void entry_init(struct entry *e)
 {
@@ -157,7 +157,7 @@ static bool entry_record_is_unknown(const uint8_t *record, size_t len)
 {
 	enum { FIXARRAY = 0x90, FIXARRAY_MASK = 0xf0, FIXINT_MAX = 0x7f };
 
-	_Static_assert(JOURNAL_LAST <= FIXINT_MAX, "a type takes one byte");
+	static_assert(JOURNAL_LAST <= FIXINT_MAX, "a type takes one byte");
 	return len >= 2 && (record[0] & FIXARRAY_MASK) == FIXARRAY &&
 	       strcmp(journal_type_name(record[1]), "?") == 0;
 }

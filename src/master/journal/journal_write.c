@@ -50,7 +50,7 @@ static void on_retry(struct timer *t)
 	journal_post_flush(container_of(t, struct journal, retry));
 }
 
-static void on_left(struct journal_transfer *h ATTR_UNUSED, int code)
+static void on_left(struct journal_transfer *, int code)
 {
 	log_info("leadership transfer after a full disk ended", "ok=%d",
 		 code == 0);
@@ -225,7 +225,7 @@ static void add_record(struct journal *j, struct journal_record *record,
 }
 
 static void on_first_step(struct journal_req *req,
-			  const struct namespace_result *res ATTR_UNUSED)
+			  const struct namespace_result *)
 {
 	free(req);
 }

@@ -44,22 +44,18 @@ struct raft_disk {
 
 /* A transport to nobody. */
 
-static int none_init(struct raft_uv_transport *t ATTR_UNUSED,
-		     raft_id id ATTR_UNUSED, const char *address ATTR_UNUSED)
+static int none_init(struct raft_uv_transport *, raft_id, const char *)
 {
 	return 0;
 }
 
-static int none_listen(struct raft_uv_transport *t ATTR_UNUSED,
-		       raft_uv_accept_cb cb ATTR_UNUSED)
+static int none_listen(struct raft_uv_transport *, raft_uv_accept_cb)
 {
 	return 0;
 }
 
-static int none_connect(struct raft_uv_transport *t ATTR_UNUSED,
-			struct raft_uv_connect *req ATTR_UNUSED,
-			raft_id id ATTR_UNUSED, const char *address ATTR_UNUSED,
-			raft_uv_connect_cb cb ATTR_UNUSED)
+static int none_connect(struct raft_uv_transport *, struct raft_uv_connect *,
+			raft_id, const char *, raft_uv_connect_cb)
 {
 	return RAFT_NOCONNECTION;
 }

@@ -9,7 +9,6 @@
 #pragma once
 
 #include <raft.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/err.h"

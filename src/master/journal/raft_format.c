@@ -70,7 +70,7 @@ int raft_format_check_files(const char *dir, struct err *err)
 
 /* ---- the library ---- */
 
-static void raft_format_on_closed(struct raft_io *io ATTR_UNUSED)
+static void raft_format_on_closed(struct raft_io *)
 {
 }
 

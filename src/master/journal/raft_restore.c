@@ -36,8 +36,8 @@ struct snapshot_meta {
 	struct encoded_configuration conf;
 } __attribute__((packed));
 
-_Static_assert(sizeof(struct encoded_configuration) % 8 == 0,
-	       "required by libraft");
+static_assert(sizeof(struct encoded_configuration) % 8 == 0,
+	      "required by libraft");
 
 static int make_snapshot(int dir, raft_id member, uint64_t index)
 {

@@ -12,7 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { COMMIT_TURNS_MAX = 256, COMMIT_TURN_MAX_MS = 10000 };

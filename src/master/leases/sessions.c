@@ -187,8 +187,7 @@ static void session_unlink(struct client_session *s, int code)
 
 /* A failure is harmless: the next leader waits for the session to expire again.
  */
-static void on_ended(struct journal_req *req,
-		     const struct namespace_result *res ATTR_UNUSED)
+static void on_ended(struct journal_req *req, const struct namespace_result *)
 {
 	struct client_session *s =
 		container_of(req, struct client_session, record);

@@ -67,7 +67,7 @@ struct leftovers {
 	struct leftovers_step {
 		enum recover_action action;
 		uint64_t id;
-	} * steps;
+	} *steps;
 	size_t n_steps, capacity;
 };
 

@@ -540,8 +540,7 @@ static void request_resume(struct revalidation_request *a)
 		request_send(a, &v);
 }
 
-static void on_group_ended(struct loader_wait *wait, int code ATTR_UNUSED,
-			   const struct err *err ATTR_UNUSED)
+static void on_group_ended(struct loader_wait *wait, int, const struct err *)
 {
 	struct revalidation_request *a =
 		container_of(wait, struct revalidation_request, wait);

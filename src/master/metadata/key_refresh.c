@@ -169,8 +169,7 @@ static void next_mount(struct key_refresh *k)
 	}
 }
 
-static void on_lookup_done(struct loader_wait *w, int code,
-			   const struct err *err ATTR_UNUSED)
+static void on_lookup_done(struct loader_wait *w, int code, const struct err *)
 {
 	struct key_refresh *k = container_of(w, struct key_refresh, wait);
 

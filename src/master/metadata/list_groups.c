@@ -196,8 +196,7 @@ static void claim_children(struct group *g, uint64_t dir)
 			group_claim(g, v.id);
 }
 
-static void on_delivered(struct loader_wait *w, int code,
-			 const struct err *err ATTR_UNUSED)
+static void on_delivered(struct loader_wait *w, int code, const struct err *)
 {
 	struct delivery *d = container_of(w, struct delivery, wait);
 	struct group *g = d->group;
@@ -557,14 +556,13 @@ bool list_groups_start(struct loader *l, struct group_request *r,
 
 /* ---- keys that the caller lists ---- */
 
-static bool reserved_wants(struct group_request *r ATTR_UNUSED,
-			   const struct inode_view *dir)
+static bool reserved_wants(struct group_request *, const struct inode_view *dir)
 {
 	return !dir->complete_ms;
 }
 
 static void on_reserved_ended(struct group_request *r,
-			      const struct loader_found *found ATTR_UNUSED)
+			      const struct loader_found *)
 {
 	free(r);
 }
@@ -650,7 +648,7 @@ static int known_answer(const struct intercepted *q)
 	return loader_absent(q->l, &dir, q->name, q->len) ? -ENOENT : -EAGAIN;
 }
 
-static void on_group_ended(struct loader_wait *wait, int code ATTR_UNUSED,
+static void on_group_ended(struct loader_wait *wait, int,
 			   const struct err *none)
 {
 	struct intercepted *q = container_of(wait, struct intercepted, wait);

@@ -294,7 +294,7 @@ static bool is_no_news(struct listing *g, const struct found *f)
 	if (map_get(&g->fresh, hash))
 		return true;
 	if (!g->known) {
-		g->found.new ++;
+		g->found.new++;
 		return false;
 	}
 	is_new = namespace_child(tree(g), g->dir, f->name.ptr, f->name.len,

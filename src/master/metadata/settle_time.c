@@ -73,7 +73,7 @@ static void settling_answer(struct settling *s, int code)
 /* ---- by a sample ---- */
 
 static void settling_on_learned(struct journal_req *req,
-				const struct namespace_result *res ATTR_UNUSED)
+				const struct namespace_result *)
 {
 	struct settling *s = container_of(req, struct settling, learn);
 
@@ -137,7 +137,7 @@ static bool settling_is_unlisted(const struct settling *s)
 }
 
 static void settling_on_listed(struct loader_wait *w, int code,
-			       const struct err *err ATTR_UNUSED)
+			       const struct err *)
 {
 	struct settling *s = container_of(w, struct settling, wait);
 
@@ -271,7 +271,7 @@ static void settling_on_deadline(struct timer *t)
 }
 
 static void settling_on_outage(struct loader_wait *w, int code,
-			       const struct err *err ATTR_UNUSED)
+			       const struct err *)
 {
 	if (code == OUTAGE_UNCHECKED)
 		settling_answer(container_of(w, struct settling, outage),

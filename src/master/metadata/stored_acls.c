@@ -186,7 +186,7 @@ static struct journal_record acl_load_record(const struct acl_load *load,
 }
 
 static void acl_load_on_marked(struct journal_req *req,
-			       const struct namespace_result *res ATTR_UNUSED)
+			       const struct namespace_result *)
 {
 	free(req);
 }

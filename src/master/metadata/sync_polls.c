@@ -79,7 +79,7 @@ static void dir_queue(struct sync_dir *d)
 	sync_check_plan(d);
 	for (unsigned n = namespace_count_children(tree(m->s), d->id);
 	     n >= 4 && class < CLASSES - 2; n /= 4)
-		class ++;
+		class++;
 	if (d->plan.is_large)
 		class = CLASSES - 1;
 	dir_rest(d, INTERVAL_MS);

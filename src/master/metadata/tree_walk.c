@@ -294,8 +294,7 @@ static bool take_delivery(struct walk_dir *d)
 	return true;
 }
 
-static void on_waited(struct loader_wait *wait, int code ATTR_UNUSED,
-		      const struct err *err ATTR_UNUSED)
+static void on_waited(struct loader_wait *wait, int, const struct err *)
 {
 	struct walk_dir *d = container_of(wait, struct walk_dir, wait);
 	struct tree_walk *w = d->w;

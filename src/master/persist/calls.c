@@ -293,7 +293,7 @@ static void record_refusal(struct scheduled_op *s, const struct err *err,
 		.why = { err->msg, strlen(err->msg) },
 	};
 
-	_Static_assert(sizeof(err->msg) <= REFUSAL_WHY_MAX, "a cause must fit");
+	static_assert(sizeof(err->msg) <= REFUSAL_WHY_MAX, "a cause must fit");
 	op_ended(s, &end, clear_ms);
 }
 

@@ -32,8 +32,7 @@ uint64_t probes_new_round(struct persister *p)
 }
 
 /* An error reply also shows that the worker is running. */
-static void on_probed(struct rpc_pending *pending, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_probed(struct rpc_pending *pending, int code, const void *)
 {
 	struct worker_probe *probe =
 		container_of(pending, struct worker_probe, pending);

@@ -179,7 +179,7 @@ void op_abandon(struct scheduled_op *s)
 	op_queue_if_blocked(s);
 }
 
-static void on_unblocked(void *owner ATTR_UNUSED, struct order_entry *e)
+static void on_unblocked(void *, struct order_entry *e)
 {
 	op_unblock(container_of(e, struct scheduled_op, order));
 }

@@ -273,7 +273,7 @@ static void queue_run(struct rechecks *all, uint32_t mount)
 }
 
 static void on_journalled(struct journal_req *req,
-			  const struct namespace_result *res ATTR_UNUSED)
+			  const struct namespace_result *)
 {
 	recheck_end(container_of(req, struct recheck_request, journal)->check);
 }

@@ -464,7 +464,7 @@ void change_abandon(struct step_change *c)
 	change_unclaim(c);
 }
 
-static bool step_needs_earlier(const struct step_mark *earlier ATTR_UNUSED,
+static bool step_needs_earlier(const struct step_mark *,
 			       const struct step_mark *later)
 {
 	return later->step->destroys && later->step->state != STEP_OPEN;

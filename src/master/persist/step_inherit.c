@@ -89,7 +89,7 @@ void change_place_noted(struct steps *all, struct step_change *c,
 }
 
 static void inherit_entry(void *all, const struct backlog_view *b,
-			  const struct inode_view *v ATTR_UNUSED)
+			  const struct inode_view *)
 {
 	change_adopt(all, b->ino);
 }

@@ -181,7 +181,7 @@ static void dir_on_page(struct storage_req *req)
 /* ---- one tree ---- */
 
 static void listing_on_last(struct journal_req *req,
-			    const struct namespace_result *res ATTR_UNUSED)
+			    const struct namespace_result *)
 {
 	listing_free(container_of(req, struct tree_listing, last));
 }

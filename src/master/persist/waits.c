@@ -163,7 +163,7 @@ static void list_op(void *owner, struct order_entry *e)
 		number_add(&w->ops, s->number);
 }
 
-static void expedite_op(void *owner ATTR_UNUSED, struct order_entry *e)
+static void expedite_op(void *, struct order_entry *e)
 {
 	op_await(container_of(e, struct scheduled_op, order), true);
 }

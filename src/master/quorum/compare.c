@@ -33,8 +33,7 @@ static void compute_digest(struct forked_task *child)
 	(void)!write(STDIN_FILENO, &digest, sizeof(digest));
 }
 
-static void on_digest_sent(struct rpc_pending *p, int code ATTR_UNUSED,
-			   const void *reply ATTR_UNUSED)
+static void on_digest_sent(struct rpc_pending *p, int, const void *)
 {
 	container_of(p, struct compare, pending)->state = COMPARE_IDLE;
 	rpc_client_close(p->client);

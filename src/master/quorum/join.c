@@ -59,8 +59,7 @@ static void send_call(struct join *j, const char *address,
 	rpc_call(j->rpc, method, &j->pending, request, done);
 }
 
-static void on_joined(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_joined(struct rpc_pending *p, int code, const void *)
 {
 	struct join *j = container_of(p, struct join, pending);
 

@@ -2,7 +2,5 @@
  * event loop runs. */
 #pragma once
 
-#include <stdbool.h>
-
 /* `address` is "HOST:PORT".  Blocks for name resolution plus at most 2 s. */
 bool address_is_reachable(const char *address);

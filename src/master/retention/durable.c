@@ -13,12 +13,12 @@
 #include "base/mem.h"
 #include "master/workers/slot_set.h"
 
-#define SLICE           1000 /* files per loop iteration */
-#define CALL_COST       20   /* a call takes as long as this many files */
-#define PRUNED          2 /* index entries that are checked for each new one */
-#define JOINED_MS       100 /* for the registration reply to reach the worker */
-#define RETRY_MS        2000
-#define LATE_MS         60000 /* allowed from the sync of a draft to its commit */
+#define SLICE     1000 /* files per loop iteration */
+#define CALL_COST 20   /* a call takes as long as this many files */
+#define PRUNED    2    /* index entries that are checked for each new one */
+#define JOINED_MS 100  /* for the registration reply to reach the worker */
+#define RETRY_MS  2000
+#define LATE_MS   60000 /* allowed from the sync of a draft to its commit */
 #define CALL_TIMEOUT_MS 30000
 
 /* The scan order.  A file that moves between backlogs in the other direction is

@@ -36,8 +36,7 @@ static void schedule_notice(struct reclaim_notice *notice, uint64_t ms)
 				 ms, send_notice);
 }
 
-static void on_notice_sent(struct rpc_pending *p, int code,
-			   const void *reply ATTR_UNUSED)
+static void on_notice_sent(struct rpc_pending *p, int code, const void *)
 {
 	struct reclaim_notice *notice =
 		container_of(p, struct reclaim_notice, pending);

@@ -436,8 +436,7 @@ static void repair_restage(struct repair *r, const struct inode_view *v,
 	journal_submit(r->all->journal, &record, &r->req, on_restaged);
 }
 
-static void on_copied(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_copied(struct rpc_pending *p, int code, const void *)
 {
 	struct repair *r = container_of(p, struct repair, pending);
 	struct repairs *all = r->all;

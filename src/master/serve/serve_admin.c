@@ -457,8 +457,7 @@ static const char *leader_for(const struct master *m, struct rpc_call *call)
 							      : own_address(m);
 }
 
-void serve_leader(void *role, struct rpc_call *call,
-		  const void *request ATTR_UNUSED)
+void serve_leader(void *role, struct rpc_call *call, const void *)
 {
 	const char *leader = leader_for(role, call);
 	const struct leader_reply reply = { str_of(leader) };

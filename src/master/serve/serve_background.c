@@ -22,8 +22,7 @@ static bool has_unpersisted_data(const struct term *t)
 	       persist_ops_next(ns, 0, &op);
 }
 
-void serve_leader_work(void *role, struct rpc_call *call,
-		       const void *request ATTR_UNUSED)
+void serve_leader_work(void *role, struct rpc_call *call, const void *)
 {
 	const struct term *t = role;
 	const struct worker_set live = workers_set(&t->workers);

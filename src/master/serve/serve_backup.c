@@ -76,8 +76,7 @@ static void on_saved(struct journal_save *s, int code, uint64_t index)
 	free(op);
 }
 
-void serve_backup(void *role, struct rpc_call *call,
-		  const void *request ATTR_UNUSED)
+void serve_backup(void *role, struct rpc_call *call, const void *)
 {
 	const struct term *t = role;
 	struct backup_op *op;

@@ -39,7 +39,7 @@ uint64_t certificate_valid_ms(const struct term *t)
 /* ---- notes in the journal ---- */
 
 static void enroll_on_noted(struct journal_req *req,
-			    const struct namespace_result *res ATTR_UNUSED)
+			    const struct namespace_result *)
 {
 	free(req);
 }

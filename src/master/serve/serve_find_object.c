@@ -160,14 +160,12 @@ static int find_learn(struct find_op *op, const struct object_place *at,
 
 /* ---- asking the storage ---- */
 
-static void find_on_resolved(struct resolve *r, int code,
-			     const struct err *err ATTR_UNUSED)
+static void find_on_resolved(struct resolve *r, int code, const struct err *)
 {
 	find_continue(container_of(r, struct find_op, resolve), code);
 }
 
-static void find_on_checked(struct loader_wait *w, int code,
-			    const struct err *err ATTR_UNUSED)
+static void find_on_checked(struct loader_wait *w, int code, const struct err *)
 {
 	struct find_op *op = container_of(w, struct find_op, wait);
 
@@ -185,8 +183,7 @@ static void find_on_overdue(struct timer *t)
 	find_step(op);
 }
 
-static void find_on_claim_ended(struct loader_wait *w, int code ATTR_UNUSED,
-				const struct err *err ATTR_UNUSED)
+static void find_on_claim_ended(struct loader_wait *w, int, const struct err *)
 {
 	find_step(container_of(w, struct find_op, wait));
 }

@@ -62,8 +62,7 @@ static void on_time_settled(void *owner, int code)
 	free(op);
 }
 
-static void on_version_compared(void *owner, bool changed ATTR_UNUSED, int code,
-				const struct err *err ATTR_UNUSED)
+static void on_version_compared(void *owner, bool, int code, const struct err *)
 {
 	struct getattr_op *op = owner;
 	struct inode_view v;

@@ -23,8 +23,7 @@ struct guess_op {
 };
 
 /* A listing that has failed or was cut short may still have brought names. */
-static void guess_step(struct loader_wait *w, int code,
-		       const struct err *err ATTR_UNUSED)
+static void guess_step(struct loader_wait *w, int code, const struct err *)
 {
 	struct guess_op *op = container_of(w, struct guess_op, wait);
 	const struct namespace *ns = journal_namespace(op->term->o.journal);

@@ -542,8 +542,7 @@ bool keys_adopt_secret(const struct term *t, const char *purpose,
 	return rv != -EBADMSG;
 }
 
-void serve_master_keys(void *role, struct rpc_call *call,
-		       const void *request ATTR_UNUSED)
+void serve_master_keys(void *role, struct rpc_call *call, const void *)
 {
 	const struct master *m = role;
 	struct master_keys_reply reply = { 0 };

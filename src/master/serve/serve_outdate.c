@@ -136,7 +136,7 @@ static void outdate_mark(struct outdate_item *item)
 
 /* A write that keeps the version may still have changed the headers. */
 static void outdate_on_looked_up(struct loader_wait *w, int code,
-				 const struct err *err ATTR_UNUSED)
+				 const struct err *)
 {
 	struct outdate_item *item = container_of(w, struct outdate_item, wait);
 	const struct outdate_op *op = item->op;

@@ -97,8 +97,7 @@ void serve_digest(void *role, struct rpc_call *call, const void *request)
 	rpc_reply(call, &reply);
 }
 
-void serve_compare(void *role, struct rpc_call *call,
-		   const void *request ATTR_UNUSED)
+void serve_compare(void *role, struct rpc_call *call, const void *)
 {
 	const struct term *t = role;
 	struct master *m = t->o.owner;

@@ -205,7 +205,7 @@ static void share_load_end(void *owner, int code)
 }
 
 static void share_load_on_listed(struct loader_wait *w, int code,
-				 const struct err *err ATTR_UNUSED)
+				 const struct err *)
 {
 	struct share_load *op = container_of(w, struct share_load, wait);
 
@@ -216,8 +216,8 @@ static void share_load_on_listed(struct loader_wait *w, int code,
 }
 
 /* A group leaves out the directories that are too large for it. */
-static void share_load_after_group(struct loader_wait *w, int code ATTR_UNUSED,
-				   const struct err *err ATTR_UNUSED)
+static void share_load_after_group(struct loader_wait *w, int,
+				   const struct err *)
 {
 	struct share_load *op = container_of(w, struct share_load, wait);
 	struct term *t = op->term;

@@ -28,8 +28,8 @@ struct departure_record {
 	struct departures *all;
 };
 
-static void departure_on_recorded(
-	struct journal_req *req, const struct namespace_result *res ATTR_UNUSED)
+static void departure_on_recorded(struct journal_req *req,
+				  const struct namespace_result *)
 {
 	struct departure_record *r =
 		container_of(req, struct departure_record, req);

@@ -72,8 +72,7 @@ static bool migration_find_old_member(const struct master *m,
 	return found;
 }
 
-static void migration_on_transfer(struct journal_transfer *h ATTR_UNUSED,
-				  int code)
+static void migration_on_transfer(struct journal_transfer *, int code)
 {
 	log_info("leadership transfer to an older master ended", "ok=%d",
 		 code == 0);

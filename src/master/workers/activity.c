@@ -57,7 +57,7 @@ static void activity_spread(struct activity *a, uint64_t from_ms,
 	struct activity_slot *last = activity_slot_at(a, sample->time_ms);
 	uint64_t early;
 
-	_Static_assert(SILENCE_MS <= ACTIVITY_STEP_MS, "at most two slots");
+	static_assert(SILENCE_MS <= ACTIVITY_STEP_MS, "at most two slots");
 	for (int i = 0; i < ACTIVITY_COUNTERS; i++) {
 		early = first == last
 				? 0

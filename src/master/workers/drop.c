@@ -143,8 +143,7 @@ static void on_retry(struct timer *t)
 }
 
 /* A worker that fails checks its replicas by itself later. */
-static void on_replicas_dropped(struct rpc_pending *p, int code ATTR_UNUSED,
-				const void *reply ATTR_UNUSED)
+static void on_replicas_dropped(struct rpc_pending *p, int, const void *)
 {
 	end_batch(container_of(p, struct drop_batch, pending), 0);
 }

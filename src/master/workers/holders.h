@@ -12,8 +12,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/map.h"
 
 /* A large file is spread over all workers. */

@@ -117,8 +117,7 @@ static void on_retry(struct timer *t)
 	updates_schedule(container_of(t, struct worker_updates, retry));
 }
 
-static void on_updated(struct rpc_pending *p, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_updated(struct rpc_pending *p, int code, const void *)
 {
 	struct worker_updates *w =
 		container_of(p, struct worker_updates, pending);

@@ -588,8 +588,7 @@ static int compare_names(struct preload_policy *policy, uint64_t a, uint64_t b)
 	return strverscmp(name_a, name_b);
 }
 
-static void on_forgotten(struct preload_policy *policy ATTR_UNUSED,
-			 struct preload_node *node)
+static void on_forgotten(struct preload_policy *, struct preload_node *node)
 {
 	preload_end(node->user);
 }

@@ -490,8 +490,8 @@ static void check_files(struct replica_queue *q, uint64_t *cost)
 
 static void on_replica_slice(struct timer *t)
 {
-	static void (*const steps[])(struct replica_queue * q,
-				     uint64_t * cost) = {
+	static void (*const steps[])(struct replica_queue *q,
+				     uint64_t *cost) = {
 		check_files,
 		start_missing,
 		start_drains,

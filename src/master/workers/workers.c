@@ -612,8 +612,7 @@ static void on_again(struct timer *t)
 	send_drops(container_of(t, struct known_worker, again));
 }
 
-static void on_dropped(struct rpc_pending *p, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_dropped(struct rpc_pending *p, int code, const void *)
 {
 	struct known_worker *k = container_of(p, struct known_worker, pending);
 	size_t sent = k->sent;

@@ -7,7 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -39,9 +38,10 @@ struct config_dirs {
 	unsigned n;
 };
 
-#define CONFIG_TYPE_path             char *
-#define CONFIG_TYPE_endpoint         char *
-#define CONFIG_TYPE_door             char * /* HOST:PORT, or "" */
+#define CONFIG_TYPE_path     char *
+#define CONFIG_TYPE_endpoint char *
+/* A door is HOST:PORT, or "". */
+#define CONFIG_TYPE_door             char *
 #define CONFIG_TYPE_domain           char *
 #define CONFIG_TYPE_name             char *
 #define CONFIG_TYPE_text             char *

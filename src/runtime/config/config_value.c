@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fnmatch.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,8 +28,8 @@ static void set_string(void *field, const char *text)
 	*(char **)field = mem_str(text);
 }
 
-static int parse_path(const char *text, const char *accepts ATTR_UNUSED,
-		      void *field, const char **why ATTR_UNUSED)
+static int parse_path(const char *text, const char *, void *field,
+		      const char **)
 {
 	if (text[0] != '\0' && text[0] != '/')
 		return -EINVAL;
@@ -36,15 +37,15 @@ static int parse_path(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-static int parse_text(const char *text, const char *accepts ATTR_UNUSED,
-		      void *field, const char **why ATTR_UNUSED)
+static int parse_text(const char *text, const char *, void *field,
+		      const char **)
 {
 	set_string(field, text);
 	return 0;
 }
 
-static int parse_proxy(const char *text, const char *accepts ATTR_UNUSED,
-		       void *field, const char **why ATTR_UNUSED)
+static int parse_proxy(const char *text, const char *, void *field,
+		       const char **)
 {
 	if (strpbrk(text, "@ ") ||
 	    (strstr(text, "://") && strncasecmp(text, "http", 4) != 0))
@@ -53,8 +54,8 @@ static int parse_proxy(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-static int parse_domain(const char *text, const char *accepts ATTR_UNUSED,
-			void *field, const char **why ATTR_UNUSED)
+static int parse_domain(const char *text, const char *, void *field,
+			const char **)
 {
 	if (text[0] == '.' ||
 	    text[strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789.-")])
@@ -64,8 +65,8 @@ static int parse_domain(const char *text, const char *accepts ATTR_UNUSED,
 }
 
 /* The limit is that of DNS names, and of node names in Kubernetes. */
-static int parse_name(const char *text, const char *accepts ATTR_UNUSED,
-		      void *field, const char **why)
+static int parse_name(const char *text, const char *, void *field,
+		      const char **why)
 {
 	if (text[strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789._-"
 			      "ABCDEFGHIJKLMNOPQRSTUVWXYZ")])
@@ -94,7 +95,7 @@ static bool is_in(const char *word, const char *list)
 }
 
 static int parse_choice(const char *text, const char *accepts, void *field,
-			const char **why ATTR_UNUSED)
+			const char **)
 {
 	if (!is_in(text, accepts))
 		return -EINVAL;
@@ -116,8 +117,8 @@ static bool split_number(const char *text, uint64_t *n, const char **unit)
 	return errno == 0;
 }
 
-static int parse_duration(const char *text, const char *accepts ATTR_UNUSED,
-			  void *field, const char **why)
+static int parse_duration(const char *text, const char *, void *field,
+			  const char **why)
 {
 	static const struct {
 		const char *name;
@@ -128,7 +129,7 @@ static int parse_duration(const char *text, const char *accepts ATTR_UNUSED,
 		      { "h", 3600000 },
 		      { "d", 86400000 } };
 	const char *unit;
-	uint64_t n;
+	uint64_t n, ns;
 	size_t i;
 
 	if (!split_number(text, &n, &unit))
@@ -141,7 +142,7 @@ static int parse_duration(const char *text, const char *accepts ATTR_UNUSED,
 		*why = "has no unit";
 	for (i = 0; i < ARRAY_SIZE(units); i++)
 		if (strcmp(unit, units[i].name) == 0 &&
-		    n <= UINT64_MAX / 1000000 / units[i].ms) {
+		    !ckd_mul(&ns, n, units[i].ms * 1000000)) {
 			*(uint64_t *)field = n * units[i].ms;
 			return 0;
 		}
@@ -193,14 +194,14 @@ static int size_from(const char *text, struct config_size *size,
 	return 0;
 }
 
-static int parse_size(const char *text, const char *accepts ATTR_UNUSED,
-		      void *field, const char **why)
+static int parse_size(const char *text, const char *, void *field,
+		      const char **why)
 {
 	return size_from(text, field, why);
 }
 
-static int parse_size_or_zero(const char *text, const char *accepts ATTR_UNUSED,
-			      void *field, const char **why)
+static int parse_size_or_zero(const char *text, const char *, void *field,
+			      const char **why)
 {
 	if (strcmp(text, "0") != 0 && strcmp(text, "0%") != 0)
 		return size_from(text, field, why);
@@ -208,8 +209,8 @@ static int parse_size_or_zero(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-static int parse_count(const char *text, const char *accepts ATTR_UNUSED,
-		       void *field, const char **why ATTR_UNUSED)
+static int parse_count(const char *text, const char *, void *field,
+		       const char **)
 {
 	const unsigned long n = strtoul(text, NULL, 10);
 
@@ -220,8 +221,8 @@ static int parse_count(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-static int parse_scale(const char *text, const char *accepts ATTR_UNUSED,
-		       void *field, const char **why ATTR_UNUSED)
+static int parse_scale(const char *text, const char *, void *field,
+		       const char **)
 {
 	const char *unit;
 	uint64_t n;
@@ -233,8 +234,8 @@ static int parse_scale(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-static int parse_block(const char *text, const char *accepts ATTR_UNUSED,
-		       void *field, const char **why)
+static int parse_block(const char *text, const char *, void *field,
+		       const char **why)
 {
 	struct config_size size;
 	int rv = size_from(text, &size, why);
@@ -266,15 +267,15 @@ static int bytes_from(const char *text, const char *none, void *field,
 	return 0;
 }
 
-static int parse_rate(const char *text, const char *accepts ATTR_UNUSED,
-		      void *field, const char **why)
+static int parse_rate(const char *text, const char *, void *field,
+		      const char **why)
 {
 	return bytes_from(text, "unlimited", field, why);
 }
 
 /* Digits, with a point among them or without. */
-static int parse_price(const char *text, const char *accepts ATTR_UNUSED,
-		       void *field, const char **why ATTR_UNUSED)
+static int parse_price(const char *text, const char *, void *field,
+		       const char **)
 {
 	char *end;
 	const double price = strtod(text, &end);
@@ -286,8 +287,8 @@ static int parse_price(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-static int parse_least(const char *text, const char *accepts ATTR_UNUSED,
-		       void *field, const char **why)
+static int parse_least(const char *text, const char *, void *field,
+		       const char **why)
 {
 	return bytes_from(text, "off", field, why);
 }
@@ -310,23 +311,22 @@ static int parse_auto_size(const char *text, uint64_t least, void *field,
 	return 0;
 }
 
-static int parse_memory(const char *text, const char *accepts ATTR_UNUSED,
-			void *field, const char **why)
+static int parse_memory(const char *text, const char *, void *field,
+			const char **why)
 {
 	return parse_auto_size(text, MEMORY_LEAST, field, why,
 			       "is too small for the fetch and read buffers");
 }
 
-static int parse_namespace_memory(const char *text,
-				  const char *accepts ATTR_UNUSED, void *field,
+static int parse_namespace_memory(const char *text, const char *, void *field,
 				  const char **why)
 {
 	return parse_auto_size(text, MEMORY_NAMESPACE_LEAST, field, why,
 			       "is too small for the namespace's tables");
 }
 
-static int parse_endpoint(const char *text, const char *accepts ATTR_UNUSED,
-			  void *field, const char **why)
+static int parse_endpoint(const char *text, const char *, void *field,
+			  const char **why)
 {
 	struct address a;
 
@@ -400,7 +400,7 @@ static void clear_list(void *field)
 }
 
 static int parse_choices(const char *text, const char *accepts, void *field,
-			 const char **why ATTR_UNUSED)
+			 const char **)
 {
 	config_list list = split_list(text);
 
@@ -485,27 +485,26 @@ static int parse_list(const char *text, enum address_use use, int default_port,
 	return 0;
 }
 
-static int parse_endpoints(const char *text, const char *accepts ATTR_UNUSED,
-			   void *field, const char **why)
+static int parse_endpoints(const char *text, const char *, void *field,
+			   const char **why)
 {
 	return parse_list(text, FOR_LISTENING, ADDRESS_MASTER_PORT, field, why);
 }
 
-static int parse_worker_endpoints(const char *text,
-				  const char *accepts ATTR_UNUSED, void *field,
+static int parse_worker_endpoints(const char *text, const char *, void *field,
 				  const char **why)
 {
 	return parse_list(text, FOR_LISTENING, ADDRESS_WORKER_PORT, field, why);
 }
 
-static int parse_advertised(const char *text, const char *accepts ATTR_UNUSED,
-			    void *field, const char **why)
+static int parse_advertised(const char *text, const char *, void *field,
+			    const char **why)
 {
 	return parse_list(text, FOR_ADVERTISING, ADDRESS_NO_PORT, field, why);
 }
 
-static int parse_addresses(const char *text, const char *accepts ATTR_UNUSED,
-			   void *field, const char **why)
+static int parse_addresses(const char *text, const char *, void *field,
+			   const char **why)
 {
 	return parse_list(text, FOR_CONNECTING, ADDRESS_MASTER_PORT, field,
 			  why);
@@ -593,8 +592,8 @@ static bool overlap(const struct config_dirs *dirs)
 	return false;
 }
 
-static int parse_dirs(const char *text, const char *accepts ATTR_UNUSED,
-		      void *field, const char **why)
+static int parse_dirs(const char *text, const char *, void *field,
+		      const char **why)
 {
 	config_list list = split_list(text);
 	struct config_dirs dirs = { 0 };

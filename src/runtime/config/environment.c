@@ -3,7 +3,6 @@
 
 #include "runtime/config/environment.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

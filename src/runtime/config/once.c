@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -41,7 +40,7 @@ static bool is_read_once(const char *path)
 	       (stat(path, &st) == 0 && S_ISFIFO(st.st_mode));
 }
 
-static _Noreturn void once_fail(const struct once *o, int error)
+[[noreturn]] static void once_fail(const struct once *o, int error)
 {
 	log_error(
 		"cannot copy a pipe or device into memory: use a regular file",

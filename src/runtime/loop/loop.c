@@ -1,10 +1,11 @@
 #include "runtime/loop/loop.h"
 
 #include <assert.h>
+#include <stdckdint.h>
 
 const void *loop_this_thread(void)
 {
-	static _Thread_local char marker;
+	static thread_local char marker;
 
 	return &marker;
 }
@@ -51,7 +52,8 @@ void loop_timer_start(struct loop *l, struct timer *t, uint64_t delay_ms,
 	const uint64_t now_ms = loop_now_ms(l);
 
 	/* A deadline that is over makes a delay that wraps around. */
-	t->at_ms = now_ms + delay_ms < now_ms ? now_ms : now_ms + delay_ms;
+	if (ckd_add(&t->at_ms, now_ms, delay_ms))
+		t->at_ms = now_ms;
 	t->fire = fire;
 	timers_add(&l->timers, t);
 	if (t->at_ms < l->wake_ms) {

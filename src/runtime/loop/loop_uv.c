@@ -60,7 +60,7 @@ static uint64_t real_now_ms(const struct loop *l)
 	return uv_now(&to_real(l)->uv);
 }
 
-static uint64_t real_clock_us(const struct loop *l ATTR_UNUSED)
+static uint64_t real_clock_us(const struct loop *)
 {
 	return uv_hrtime() / 1000;
 }
@@ -130,8 +130,7 @@ static void real_await_wakers(struct real *r)
 	mutex_unlock(&r->loop.mutex);
 }
 
-static void on_wake(uv_poll_t *wake, int status ATTR_UNUSED,
-		    int events ATTR_UNUSED)
+static void on_wake(uv_poll_t *wake, int, int)
 {
 	struct real *r = container_of(wake, struct real, wake);
 

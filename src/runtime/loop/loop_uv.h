@@ -29,7 +29,7 @@ void loop_uv_run_once(struct loop *l);
  * thread may enter it between two turns, and act as its thread until it leaves.
  * One thread is inside at a time.  Sharing costs a system call per turn.
  */
-_Noreturn void loop_uv_serve(struct loop *l);
+[[noreturn]] void loop_uv_serve(struct loop *l);
 void loop_uv_share(struct loop *l, bool shared); /* on the loop's own thread */
 void loop_uv_enter(struct loop *l); /* may wait until the loop is shared */
 void loop_uv_leave(struct loop *l);

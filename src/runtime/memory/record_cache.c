@@ -143,7 +143,7 @@ void record_cache_unlink(struct record_cache *c, void *record, unsigned index)
 	while (*link != ref)
 		link = &header_at(c, *link)->next[index];
 	*link = h->next[index];
-	h->linked &= (uint8_t) ~(1U << index);
+	h->linked &= (uint8_t)~(1U << index);
 }
 
 void record_cache_link(struct record_cache *c, void *record, unsigned index,

@@ -76,7 +76,7 @@ static bool address_parse_brackets(struct address *a, const char *text)
 static bool address_parse_bare_ipv6(struct address *a, const char *text,
 				    const char **why)
 {
-	static _Thread_local char phrase[200];
+	static thread_local char phrase[200];
 	const char *colon = strrchr(text, ':');
 	struct address split = *a;
 	const bool has_port =

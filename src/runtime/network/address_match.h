@@ -2,8 +2,6 @@
  * resolving names. */
 #pragma once
 
-#include <stdbool.h>
-
 /* From the weakest match to the strongest. */
 enum address_match {
 	ADDRESS_DIFFERENT,

@@ -152,8 +152,8 @@ static void put_claimed(struct audit_lines *l, const char *name)
 
 static void begin_line(struct audit_lines *l)
 {
-	static _Thread_local time_t second;
-	static _Thread_local char text[32];
+	static thread_local time_t second;
+	static thread_local char text[32];
 	const struct timespec now = clock_deadline(CLOCK_REALTIME, 0);
 	struct tm utc;
 

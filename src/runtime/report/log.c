@@ -498,7 +498,7 @@ static void write_line(struct line *l)
 	mutex_unlock(&file_mutex);
 }
 
-static void *writer_run(void *arg ATTR_UNUSED)
+static void *writer_run(void *)
 {
 	struct line l;
 

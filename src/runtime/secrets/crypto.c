@@ -5,7 +5,6 @@
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <pthread.h>
-#include <stdbool.h>
 
 /* ---- checksums ---- */
 
@@ -63,7 +62,7 @@ DEFINE_HAS(crypto_has_cipher, EVP_CIPHER)
 DEFINE_HAS(crypto_has_signature, EVP_SIGNATURE)
 DEFINE_HAS(crypto_has_key_exchange, EVP_KEYEXCH)
 
-static bool crypto_has_checksums(const char *name ATTR_UNUSED)
+static bool crypto_has_checksums(const char *)
 {
 	return crypto_checksum_md5() && crypto_checksum_sha1();
 }

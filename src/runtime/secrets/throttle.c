@@ -32,10 +32,9 @@ struct throttle {
 };
 
 /* Or else a source could displace its own bucket by trying many accounts. */
-_Static_assert((THROTTLE_PENALTY * THROTTLE_ACCOUNT_INTERVAL_MS) <
-		       (THROTTLE_SOURCE_BURST - 1) *
-			       THROTTLE_SOURCE_INTERVAL_MS,
-	       "a spent source must outlast a penalty");
+static_assert((THROTTLE_PENALTY * THROTTLE_ACCOUNT_INTERVAL_MS) <
+		      (THROTTLE_SOURCE_BURST - 1) * THROTTLE_SOURCE_INTERVAL_MS,
+	      "a spent source must outlast a penalty");
 
 struct throttle_budget {
 	uint64_t burst, interval_ms;

@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 enum kernel_feature {
 	KERNEL_OPENAT2,      /* Linux 5.6 */
 	KERNEL_PROC_SYSCALL, /* 5.7: /proc/PID/syscall is safe to read */

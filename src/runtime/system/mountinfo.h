@@ -2,7 +2,6 @@
  * their size.  It touches no mounted file system.  Any thread. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/types.h>

@@ -2,7 +2,6 @@
  * reading it will not block on the disk.  Thread-safe. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Whether the whole range, which must not be empty, is known to be cached.

@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 enum refusal_scope {
 	/* This file, until its process ends or gets another owner. */
 	REFUSAL_OF_FILE,

@@ -69,7 +69,7 @@ int sys_open_cached(int dir, const char *path, int flags)
 static bool sys_close_listed(unsigned first, unsigned last)
 {
 	const int dir = open("/proc/self/fd", O_RDONLY | O_CLOEXEC);
-	_Alignas(struct dirent64) char buf[2048];
+	alignas(struct dirent64) char buf[2048];
 	const struct dirent64 *e;
 	const char *digit;
 	unsigned fd;

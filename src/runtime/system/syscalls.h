@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Since Linux 5.1, a new call has the same number on x86-64 and arm64. */

@@ -72,7 +72,7 @@ static ssize_t compare(struct entry *e, int fd, const struct store_req *req,
 		 end = req->offset + req->len;
 	uint64_t bad;
 	size_t len;
-	_Alignas(64) char buf[STORE_PAGE];
+	alignas(64) char buf[STORE_PAGE];
 	ssize_t n = 0;
 
 	if (!at_once && req->len > STORE_PAGE)
@@ -100,7 +100,7 @@ static ssize_t compare(struct entry *e, int fd, const struct store_req *req,
 /* Whether less than a page can be sent without a wait for the disk. */
 static ssize_t probe(const struct entry *e, int fd, const struct store_req *req)
 {
-	_Alignas(64) char buf[STORE_PAGE];
+	alignas(64) char buf[STORE_PAGE];
 
 	return read_at_once(e, fd, buf, req->len, req->offset);
 }

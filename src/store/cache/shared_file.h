@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "store/dirs/sparse.h"
 
 /* Takes F_RDLCK or F_WRLCK; a `len` of 0 reaches to the end.  -EAGAIN: another

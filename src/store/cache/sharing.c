@@ -37,7 +37,7 @@
 #define WAS_ADOPTED S_IXUSR
 
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
-_Static_assert(POOL_PAGE == STORE_PAGE, "the checksums are the same");
+static_assert(POOL_PAGE == STORE_PAGE, "the checksums are the same");
 
 void sharing_open(struct store *s, const char *path)
 {

@@ -1,7 +1,6 @@
 #include "store/dirs/file_io.h"
 
 #include <errno.h>
-#include <stdbool.h>
 #include <unistd.h>
 
 /* Whether to go on after a write of `n` bytes; else *rv is a code. */

@@ -10,8 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /* Initialize it to zeros. */
 struct held_file {
 	bool held;

@@ -20,6 +20,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -140,8 +141,10 @@ static void apply(struct replay *p, const struct loaded_record *found)
 
 static bool piece_is_possible(const struct piece *piece)
 {
+	uint64_t end;
+
 	if (piece->kind > STORE_ZERO || piece->flags & PIECE_CLIPPED ||
-	    piece->len > UINT64_MAX - piece->offset)
+	    ckd_add(&end, piece->offset, piece->len))
 		return false;
 	return piece->kind != STORE_WRITE || !piece->len ||
 	       (piece->len <= STORE_PAGE &&

@@ -80,7 +80,7 @@ void pieces_close(struct pieces *p)
 struct gaps {
 	struct gap {
 		uint64_t from, to;
-	} * at;
+	} *at;
 	size_t n, allocated;
 };
 

@@ -164,8 +164,8 @@ static int save_entries(struct dir *d, int fd, uint64_t now_ms)
 	const struct batch *b = &v->batch;
 	int rv = 0;
 
-	_Static_assert(offsetof(struct batch, origins) == sizeof(b->head),
-		       "the origins are written with the head");
+	static_assert(offsetof(struct batch, origins) == sizeof(b->head),
+		      "the origins are written with the head");
 	v->dir = d;
 	v->now_ms = now_ms;
 	mutex_lock(&d->store->mutex);

@@ -16,7 +16,7 @@
 /* How often per idle time all directories learn that a tree is in use. */
 #define SHARES_PER_IDLE 16
 
-_Static_assert(EVICT_PAGE == STORE_PAGE, "the policies count fetched pages");
+static_assert(EVICT_PAGE == STORE_PAGE, "the policies count fetched pages");
 
 uint64_t use_now_ms(const struct store *s)
 {

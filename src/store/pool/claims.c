@@ -36,7 +36,7 @@ void claims_close(struct claims *all)
 /* Containers may have monotonic clocks of their own. */
 uint64_t claims_period(void)
 {
-	_Static_assert(CLAIM_PERIOD_MS == 1000, "a period is a second");
+	static_assert(CLAIM_PERIOD_MS == 1000, "a period is a second");
 	return (uint64_t)time(NULL);
 }
 

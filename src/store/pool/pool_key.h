@@ -1,7 +1,6 @@
 /* The name of one version of an object in the pool (pool.h). */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

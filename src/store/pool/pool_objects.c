@@ -65,8 +65,7 @@ static bool pool_objects_visit(int pool, struct pool_key key, slot_test_fn test,
 	return offset >= 0;
 }
 
-static bool slot_can_take(int pool ATTR_UNUSED, struct pool_key slot,
-			  struct pool_key key)
+static bool slot_can_take(int, struct pool_key slot, struct pool_key key)
 {
 	return !pool_key_is_set(slot) ||
 	       pool_key_object(slot) == pool_key_object(key);
@@ -77,8 +76,7 @@ void pool_objects_add(int pool, struct pool_key key)
 	pool_objects_visit(pool, key, slot_can_take, &key);
 }
 
-static bool slot_has_key(int pool ATTR_UNUSED, struct pool_key slot,
-			 struct pool_key key)
+static bool slot_has_key(int, struct pool_key slot, struct pool_key key)
 {
 	return pool_key_same(slot, key);
 }

@@ -8,7 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Takes a write lease and returns it.  Returns 0 or -errno. */

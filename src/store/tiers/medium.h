@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "core/policy/tiers.h"
 
 /* Its files take memory, whatever its tier is called. */

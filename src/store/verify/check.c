@@ -202,7 +202,7 @@ static bool check_is_disk_error(ssize_t code)
 /* Reads the start of a file, from the disk itself where that is possible. */
 static ssize_t check_read_start(const struct dir *d, const char *name)
 {
-	_Alignas(DISK_UNIT) char buf[DISK_UNIT];
+	alignas(DISK_UNIT) char buf[DISK_UNIT];
 	const int fd = openat(d->fd, name, O_RDONLY | O_CLOEXEC);
 	ssize_t n;
 

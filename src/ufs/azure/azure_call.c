@@ -250,7 +250,7 @@ static void azure_whole(struct http_call *c)
 	}
 }
 
-static int azure_explain_failure(struct http_call *c, int rv ATTR_UNUSED)
+static int azure_explain_failure(struct http_call *c, int)
 {
 	err_set(&c->err, -EIO, "%s%s", c->req.error,
 		c->req.answer.status

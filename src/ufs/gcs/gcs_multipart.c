@@ -573,7 +573,7 @@ static void trial_end(struct gcs_write *x)
 static void trial_clean(struct gcs_write *x);
 
 /* A request that the write's cancellation has interrupted is sent again. */
-static void on_trial_cleaned(struct http_step *s, int code ATTR_UNUSED)
+static void on_trial_cleaned(struct http_step *s, int)
 {
 	struct gcs_write *x = gcs_write_of(s);
 

@@ -84,8 +84,7 @@ static void add_member(struct bearer_request *q,
 }
 
 static int build_user_request(const struct gcs_oauth_grant *g,
-			      struct bearer_request *q,
-			      struct err *err ATTR_UNUSED)
+			      struct bearer_request *q, struct err *)
 {
 	text_add(&q->url, g->url);
 	bearer_add_param(q, "grant_type", "refresh_token");
@@ -114,8 +113,7 @@ static void add_client(struct bearer_request *q, const json_t *json)
 }
 
 static int build_workforce_request(const struct gcs_oauth_grant *g,
-				   struct bearer_request *q,
-				   struct err *err ATTR_UNUSED)
+				   struct bearer_request *q, struct err *)
 {
 	text_add(&q->url, g->url);
 	add_client(q, g->json);

@@ -317,7 +317,7 @@ static void stage_chunk(struct ufs_part *part)
 		http_write_skip_part(part);
 }
 
-static void on_session_cancelled(struct http_step *s, int code ATTR_UNUSED)
+static void on_session_cancelled(struct http_step *s, int)
 {
 	http_write_end(s->write, s->write->result);
 }

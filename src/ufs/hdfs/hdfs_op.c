@@ -95,7 +95,7 @@ void hdfs_op_call(struct hdfs_op *op, struct hdfs_request q, hdfs_op_fn take,
 	hdfs_call_start(&c->call, op->session, &q, op_on_call);
 }
 
-void hdfs_op_cancel(struct ufs *u ATTR_UNUSED, struct ufs_req *req)
+void hdfs_op_cancel(struct ufs *, struct ufs_req *req)
 {
 	struct http_op *http = req->state;
 

@@ -48,14 +48,14 @@ static int read_changed(struct hdfs_call *c)
 }
 
 static int read_take_bytes(struct hdfs_op *op, struct hdfs_call *c, int rv,
-			   void *arg ATTR_UNUSED)
+			   void *)
 {
 	err_set(&read_of(op)->fetch_error, rv, "%s", c->http.err.msg);
 	return 0;
 }
 
 static int read_take_status(struct hdfs_op *op, struct hdfs_call *c, int rv,
-			    void *arg ATTR_UNUSED)
+			    void *)
 {
 	struct ufs_req *req = op->http.req;
 	const struct hdfs_read *r = read_of(op);
@@ -98,7 +98,7 @@ static int read_take_inode(struct hdfs_op *op, struct hdfs_call *c, int rv,
 }
 
 static int read_take_checksum(struct hdfs_op *op, struct hdfs_call *c, int rv,
-			      void *arg ATTR_UNUSED)
+			      void *)
 {
 	struct ufs_version now = read_of(op)->version.plain;
 

@@ -359,8 +359,7 @@ static void hdfs_discard(struct ufs *u, struct ufs_write *w,
 			       on_temporary_discarded);
 }
 
-static int write_check_path(struct ufs *u ATTR_UNUSED, const char *path,
-			    struct err *err)
+static int write_check_path(struct ufs *, const char *path, struct err *err)
 {
 	return hdfs_check_new_path(path, err);
 }

@@ -92,8 +92,7 @@ static void lookup_apply_options(struct hdfs_lookup *l)
 
 /* ---- stat ---- */
 
-static int stat_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
-		     void *arg ATTR_UNUSED)
+static int stat_take(struct hdfs_op *op, struct hdfs_call *c, int rv, void *)
 {
 	struct hdfs_lookup *l = lookup_of(op);
 
@@ -124,8 +123,7 @@ void hdfs_stat_any(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 		     stat_take, NULL);
 }
 
-static int stat_hide(struct hdfs_op *op ATTR_UNUSED, struct hdfs_call *c,
-		     int rv, void *arg ATTR_UNUSED)
+static int stat_hide(struct hdfs_op *, struct hdfs_call *c, int rv, void *)
 {
 	return rv ? rv
 		  : err_set(&c->http.err, -ENOENT,
@@ -150,8 +148,7 @@ static const char *page_after(const struct ufs_req *req)
 	return req->token && req->token[0] ? req->token : NULL;
 }
 
-static int page_take(struct hdfs_op *op, struct hdfs_call *c, int rv,
-		     void *arg ATTR_UNUSED)
+static int page_take(struct hdfs_op *op, struct hdfs_call *c, int rv, void *)
 {
 	const char *after = page_after(op->http.req);
 	const size_t n = json_array_size(c->page);

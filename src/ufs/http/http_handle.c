@@ -143,8 +143,7 @@ static void http_handle_enter(struct http_handle *h, enum http_phase phase)
 }
 
 /* Curl starts over if it finds that a reused connection was closed. */
-static int on_resolve(void *resolver ATTR_UNUSED, void *reserved ATTR_UNUSED,
-		      void *owner)
+static int on_resolve(void *, void *, void *owner)
 {
 	struct http_handle *h = owner;
 
@@ -155,7 +154,7 @@ static int on_resolve(void *resolver ATTR_UNUSED, void *reserved ATTR_UNUSED,
 }
 
 /* Called for each address that curl tries. */
-static curl_socket_t on_socket(void *owner, curlsocktype purpose ATTR_UNUSED,
+static curl_socket_t on_socket(void *owner, curlsocktype,
 			       struct curl_sockaddr *address)
 {
 	struct http_handle *h = owner;
@@ -168,7 +167,7 @@ static curl_socket_t on_socket(void *owner, curlsocktype purpose ATTR_UNUSED,
 }
 
 /* Called before each TLS handshake, with a server or a proxy. */
-static CURLcode on_tls(CURL *easy ATTR_UNUSED, void *context, void *trust)
+static CURLcode on_tls(CURL *, void *context, void *trust)
 {
 	http_trust_apply(trust, context);
 	return CURLE_OK;
@@ -193,8 +192,8 @@ static void http_handle_bill(const struct http_handle *h)
 {
 	const enum billed_kind kind = http_billed_kind(h->req);
 
-	_Static_assert(METRIC_ufs_delete - METRIC_ufs_get == BILLED_DELETE,
-		       "one metric per kind, in the same order");
+	static_assert(METRIC_ufs_delete - METRIC_ufs_get == BILLED_DELETE,
+		      "one metric per kind, in the same order");
 	if (h->is_billed)
 		metric_add((enum metric)(METRIC_ufs_get + kind), 1);
 	if (h->billing)
@@ -202,9 +201,7 @@ static void http_handle_bill(const struct http_handle *h)
 }
 
 /* Called again if curl finds that a reused connection was closed. */
-static int on_connected(void *owner, char *to ATTR_UNUSED,
-			char *from ATTR_UNUSED, int to_port ATTR_UNUSED,
-			int from_port ATTR_UNUSED)
+static int on_connected(void *owner, char *, char *, int, int)
 {
 	struct http_handle *h = owner;
 	struct http_req *r = h->req;
@@ -256,7 +253,7 @@ static size_t on_send(char *buf, size_t size, size_t n, void *owner)
 	return len;
 }
 
-static int on_rewind(void *owner, curl_off_t offset, int origin ATTR_UNUSED)
+static int on_rewind(void *owner, curl_off_t offset, int)
 {
 	((struct http_handle *)owner)->req->uploaded = (uint64_t)offset;
 	return CURL_SEEKFUNC_OK;

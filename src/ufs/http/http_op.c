@@ -252,7 +252,7 @@ void http_op_head(struct http_op *op, http_op_fn then)
 	http_op_fetch(op, true, then);
 }
 
-void http_op_cancel(struct ufs *u ATTR_UNUSED, struct ufs_req *req)
+void http_op_cancel(struct ufs *, struct ufs_req *req)
 {
 	struct http_op *op = req->state;
 

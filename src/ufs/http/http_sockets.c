@@ -209,7 +209,7 @@ static void on_timer(struct timer *t)
 }
 
 /* CURLMOPT_TIMERFUNCTION: wake curl after `ms`. */
-static int set_timer(CURLM *multi ATTR_UNUSED, long ms, void *owner)
+static int set_timer(CURLM *, long ms, void *owner)
 {
 	struct http_sockets *all = owner;
 
@@ -221,8 +221,7 @@ static int set_timer(CURLM *multi ATTR_UNUSED, long ms, void *owner)
 }
 
 /* CURLMOPT_SOCKETFUNCTION: start, change or stop watching a socket. */
-static int set_socket(CURL *easy ATTR_UNUSED, curl_socket_t fd, int what,
-		      void *owner, void *unused ATTR_UNUSED)
+static int set_socket(CURL *, curl_socket_t fd, int what, void *owner, void *)
 {
 	struct http_sockets *all = owner;
 	struct http_socket *s = map_get(&all->by_fd, (uint64_t)fd);

@@ -95,7 +95,7 @@ static void cancel_steps(struct http_write *x)
 	}
 }
 
-void http_write_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
+void http_write_cancel(struct ufs *, struct ufs_write *w)
 {
 	struct http_write *x = w->state;
 
@@ -237,7 +237,7 @@ void http_step_publishes(struct http_step *s)
 	s->upload.may_publish = step_may_publish;
 }
 
-static bool always(struct http_upload *u ATTR_UNUSED)
+static bool always(struct http_upload *)
 {
 	return true;
 }

@@ -26,7 +26,7 @@ static uint32_t character_take(const char **s)
 	uint32_t c = 0;
 
 	for (size_t n = **s ? utf8_length(*s, strnlen(*s, 4)) : 0; n; n--)
-		c = c << 8 | (uint8_t) * (*s)++;
+		c = c << 8 | (uint8_t)*(*s)++;
 	return c;
 }
 

@@ -76,8 +76,8 @@ char **login_command_split(const char *line)
 /* ---- the child ---- */
 
 /* Shares the parent's memory, so it makes only system calls. */
-static _Noreturn void command_exec(char **argv, const int fds[STREAMS],
-				   pid_t parent, volatile int *error)
+[[noreturn]] static void command_exec(char **argv, const int fds[STREAMS],
+				      pid_t parent, volatile int *error)
 {
 	const struct sigaction standard = { .sa_handler = SIG_DFL };
 	sigset_t none;

@@ -4,8 +4,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /*
  * Entries are separated by commas, semicolons or white space.  Each is a
  * domain, which includes its subdomains, an address, a network in CIDR

@@ -1,8 +1,6 @@
 /* The listings that the driver saves below hf.listing-dir. */
 #pragma once
 
-#include <stdbool.h>
-
 /* Records that the Hub has resolved the revision of `uri` to `commit`, and
  * looks that up.  A record may be lost, and goes with the listings.  Both
  * block. */

@@ -263,7 +263,7 @@ static void drop_link(struct link_write *x, const char *path, link_step_fn then)
 /* ---- a file takes a name ---- */
 
 /* A link that stays is hidden, and is removed together with the file. */
-static void on_replaced_link_dropped(struct link_write *x, int code ATTR_UNUSED)
+static void on_replaced_link_dropped(struct link_write *x, int)
 {
 	write_end(x, 0);
 }

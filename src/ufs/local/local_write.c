@@ -274,7 +274,7 @@ static void write_remove(struct ufs *u, struct ufs_write *w,
 	change(u, w, done, local_remove);
 }
 
-static void write_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
+static void write_cancel(struct ufs *, struct ufs_write *w)
 {
 	struct local_write *x = w->state;
 
@@ -284,8 +284,7 @@ static void write_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
 	ufs_parts_cancel(&x->parts);
 }
 
-static int check_path(struct ufs *u ATTR_UNUSED, const char *path,
-		      struct err *err)
+static int check_path(struct ufs *, const char *path, struct err *err)
 {
 	return ufs_refuse_temporary(path, err);
 }

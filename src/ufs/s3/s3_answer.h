@@ -8,8 +8,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "ufs/http/http_answer.h"
 
 /* "Server: AmazonS3" proves nothing, since rclone sends it too. */

@@ -143,7 +143,7 @@ static bool on_data(struct http_call *http, const void *data, size_t len)
 }
 
 static void on_keys_renewed(struct s3_keys_wait *w, int code,
-			    const struct err *err ATTR_UNUSED)
+			    const struct err *)
 {
 	struct s3_call *call = container_of(w, struct s3_call, keys);
 

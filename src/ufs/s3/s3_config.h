@@ -7,8 +7,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "ufs/http/http_client.h"
 #include "ufs/s3/s3_dialect.h"
 #include "ufs/s3/s3_endpoint.h"

@@ -10,8 +10,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /* The names of the environment variables that hold credentials. */
 struct s3_key_variables {
 	const char *id, *secret, *token;

@@ -13,8 +13,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "runtime/config/textfile.h"
 
 #define S3_INI_COMMAND "credential_process"

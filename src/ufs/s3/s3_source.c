@@ -355,7 +355,7 @@ static int set_credential_source(struct s3_source *s, unsigned n,
 	       : rv   ? ISSUER
 		      : err_set(err, -EINVAL,
 				"this source is disabled or not configured on "
-				  "this host");
+				"this host");
 }
 
 /* Sets up the role of profile `n` to be assumed with its source_profile, which

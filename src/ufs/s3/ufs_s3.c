@@ -679,8 +679,7 @@ static void answer_object(struct op *op, int rv)
 		answer(op, rv);
 }
 
-static bool on_peeked_byte(struct s3_call *call ATTR_UNUSED,
-			   const void *data ATTR_UNUSED, size_t len ATTR_UNUSED)
+static bool on_peeked_byte(struct s3_call *, const void *, size_t)
 {
 	return true;
 }
@@ -856,7 +855,7 @@ static void s3_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	s3_call_start(&op->call);
 }
 
-static void s3_cancel(struct ufs *u ATTR_UNUSED, struct ufs_req *req)
+static void s3_cancel(struct ufs *, struct ufs_req *req)
 {
 	struct op *op = req->state;
 

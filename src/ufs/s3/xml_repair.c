@@ -1,6 +1,5 @@
 #include "ufs/s3/xml_repair.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

@@ -189,7 +189,7 @@ static void on_list_head(struct http_op *http, int rv)
 
 static void refresh_start(struct web_catalog *c);
 
-static void on_refreshed(struct ufs_req *req, ssize_t rv ATTR_UNUSED)
+static void on_refreshed(struct ufs_req *req, ssize_t)
 {
 	struct web_catalog *c = container_of(req, struct web_catalog, req);
 

@@ -340,7 +340,7 @@ static void web_on_error(struct http_call *c)
 	}
 }
 
-static int web_explain(struct http_call *c, int rv ATTR_UNUSED)
+static int web_explain(struct http_call *c, int)
 {
 	const char *why = c->req.error, *advice = "";
 
@@ -357,7 +357,7 @@ static int web_explain(struct http_call *c, int rv ATTR_UNUSED)
 /* ---- the op ---- */
 
 /* web_read_check() has already filled req->stat. */
-static int keep_stat(struct http_op *http ATTR_UNUSED)
+static int keep_stat(struct http_op *)
 {
 	return 0;
 }

@@ -296,7 +296,7 @@ static void on_download_end(struct http_call *c, int rv)
 	http_op_answer(http_op_of(c), 0);
 }
 
-static void on_download_gone(struct ufs_req *req, ssize_t rv ATTR_UNUSED)
+static void on_download_gone(struct ufs_req *req, ssize_t)
 {
 	spool_unref(container_of(req, struct web_spool, req));
 }

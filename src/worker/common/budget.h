@@ -27,8 +27,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "runtime/loop/loop.h"
 #include "worker/common/fair_queue.h"
 

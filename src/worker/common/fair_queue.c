@@ -3,7 +3,6 @@
 #include "worker/common/fair_queue.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "base/mem.h"

@@ -291,8 +291,7 @@ static void check_begin(struct timer *t)
 		storage_access_cancel(&w->probe);
 }
 
-static void on_peer_probed(struct rpc_pending *p, int code,
-			   const void *reply ATTR_UNUSED)
+static void on_peer_probed(struct rpc_pending *p, int code, const void *)
 {
 	struct storage_watch *w = container_of(p, struct storage_watch, call);
 	struct peer *peer = peer_set_get(&w->mounts->cluster->set, w->asking);

@@ -22,8 +22,7 @@ static void schedule_call(struct announcer *a)
 		loop_timer_start(a->env->loop, &a->send, 0, on_send);
 }
 
-static void on_announced(struct cluster_call *call, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_announced(struct cluster_call *call, int code, const void *)
 {
 	struct announcer *a = container_of(call, struct announcer, call);
 

@@ -602,8 +602,7 @@ static const struct source_reports fetch_reports = {
 };
 
 /* If the lookup has failed, the holders already known are used. */
-static void on_holders(struct file_wait *wait, int code ATTR_UNUSED,
-		       const struct err *err ATTR_UNUSED)
+static void on_holders(struct file_wait *wait, int, const struct err *)
 {
 	struct fetch *fetch = container_of(wait, struct fetch, lookup);
 

@@ -21,7 +21,7 @@
 /* A cell of the archive has a fingerprint, and an outcome in its low bits. */
 #define ARCHIVE_BITS 21
 #define OUTCOME_MASK UINT32_C(31)
-_Static_assert(OUTCOMES <= OUTCOME_MASK + 1, "an outcome fits into a cell");
+static_assert(OUTCOMES <= OUTCOME_MASK + 1, "an outcome fits into a cell");
 
 static size_t archive_index(uint64_t file)
 {

@@ -59,8 +59,7 @@ struct range_fetch {
 	uint64_t ids[FILE_OTHERS_MAX];
 };
 
-static void info_on_evicting(struct record_cache *c ATTR_UNUSED,
-			     const void *record ATTR_UNUSED)
+static void info_on_evicting(struct record_cache *, const void *)
 {
 	metric_add(METRIC_metadata_evictions, 1);
 }

@@ -6,8 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 struct fetcher;
 
 /* Returns whether there is memory for another fetch. */

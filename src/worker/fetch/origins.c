@@ -14,8 +14,7 @@ struct waiting_use {
 	uint64_t offset, len;
 };
 
-static void on_info(struct file_wait *wait, int code,
-		    const struct err *err ATTR_UNUSED)
+static void on_info(struct file_wait *wait, int code, const struct err *)
 {
 	struct waiting_use *use = container_of(wait, struct waiting_use, wait);
 	struct file *f = use->file;

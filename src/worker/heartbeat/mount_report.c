@@ -12,7 +12,7 @@
 #define CLUSTER_ASKS_MAX 262144
 
 static void mount_report_add_file(void *report, uint64_t file,
-				  enum store_change what ATTR_UNUSED)
+				  enum store_change)
 {
 	struct mount_report *r = report;
 

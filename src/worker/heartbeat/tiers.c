@@ -8,7 +8,8 @@
 #include "worker/heartbeat/tiers.h"
 
 /* The metric of one tier, given the name of its family. */
-#define ROW(first, t) ((enum metric)(METRIC_##first##_memory + (t)-TIER_MEMORY))
+#define ROW(first, t) \
+	((enum metric)(METRIC_##first##_memory + (t) - TIER_MEMORY))
 
 static void count_tier(enum tier t, const struct store_tier *now,
 		       const struct store_tier *was)

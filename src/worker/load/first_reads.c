@@ -123,9 +123,8 @@ static void send_reads(struct loads *loads)
 		     RPC_MASTER_METHOD(first_reads), &req, on_sent);
 }
 
-static void on_mount_known(struct mount_wait *wait, struct open_mount *m,
-			   int code ATTR_UNUSED,
-			   const struct err *err ATTR_UNUSED)
+static void on_mount_known(struct mount_wait *wait, struct open_mount *m, int,
+			   const struct err *)
 {
 	if (m)
 		mount_put(m);

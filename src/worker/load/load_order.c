@@ -379,8 +379,7 @@ static void order_start(struct load_order *o)
 	order_begin_items(&o->timer);
 }
 
-static void on_order_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
-			 const struct err *err ATTR_UNUSED)
+static void on_order_set(struct peer_set_wait *wait, int, const struct err *)
 {
 	order_start(container_of(wait, struct load_order, set));
 }

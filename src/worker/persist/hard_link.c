@@ -52,7 +52,7 @@ static void source_read_end(struct task *t)
 }
 
 static void on_source_read(struct draft_base *base, int code,
-			   const struct err *err ATTR_UNUSED)
+			   const struct err *)
 {
 	struct link_source_read *r =
 		container_of(base, struct link_source_read, base);

@@ -21,8 +21,8 @@
 
 enum { CHECKSUM_DIGITS = 8 };
 
-_Static_assert(CHECKSUM_DIGITS + UFS_RECEIPT_MAX <= RECEIPT_MAX,
-	       "a driver's receipt must fit into a reply");
+static_assert(CHECKSUM_DIGITS + UFS_RECEIPT_MAX <= RECEIPT_MAX,
+	      "a driver's receipt must fit into a reply");
 
 char *staging_wrap_receipt(const struct execution *exec, const char *receipt)
 {

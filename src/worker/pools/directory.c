@@ -300,8 +300,8 @@ void directory_heartbeat(struct pools *pools)
 		directory_advance(pools);
 }
 
-static void directory_on_epoch(struct peer_set_wait *wait, int code ATTR_UNUSED,
-			       const struct err *err ATTR_UNUSED)
+static void directory_on_epoch(struct peer_set_wait *wait, int,
+			       const struct err *)
 {
 	struct pool_lookup *l = container_of(wait, struct pool_lookup, epoch);
 	struct pool_directory *d = &l->pools->directory;

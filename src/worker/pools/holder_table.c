@@ -3,7 +3,6 @@
 #include "worker/pools/holder_table.h"
 
 #include <assert.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "base/amount.h"

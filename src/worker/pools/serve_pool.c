@@ -127,8 +127,7 @@ static void served_read_free(void *owner)
 	free(r);
 }
 
-static void served_read_on_read(struct store_req *req,
-				ssize_t result ATTR_UNUSED)
+static void served_read_on_read(struct store_req *req, ssize_t)
 {
 	struct served_read *r = container_of(req, struct served_read, read.req);
 	const struct pool_found found = r->read.found;

@@ -41,8 +41,8 @@
 
 #define MAX_SUMS 32 /* with one answer */
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
-_Static_assert(READ_SUM_BYTES == STORE_PAGE,
-	       "the store's checksums are sent unchanged");
+static_assert(READ_SUM_BYTES == STORE_PAGE,
+	      "the store's checksums are sent unchanged");
 
 enum reader_state {
 	READER_WAITS,     /* for room, a file, the workers or a fetch */
@@ -646,8 +646,7 @@ static void on_info(struct file_wait *wait, int code, const struct err *err)
 		reader_step(r);
 }
 
-static void on_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
-		   const struct err *err ATTR_UNUSED)
+static void on_set(struct peer_set_wait *wait, int, const struct err *)
 {
 	reader_step(container_of(wait, struct read_call, set));
 }

@@ -193,8 +193,7 @@ static void prefetch_call_fetch(struct prefetch_call *a)
 	prefetch_call_step(a);
 }
 
-static void on_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
-		   const struct err *err ATTR_UNUSED)
+static void on_set(struct peer_set_wait *wait, int, const struct err *)
 {
 	prefetch_call_fetch(container_of(wait, struct prefetch_call, set));
 }

@@ -511,8 +511,7 @@ void streams_stop(struct fetcher *fetcher)
 
 /* ---- fetching ---- */
 
-static void on_home_notified(struct cluster_call *call, int code ATTR_UNUSED,
-			     const void *reply ATTR_UNUSED)
+static void on_home_notified(struct cluster_call *call, int, const void *)
 {
 	free(call);
 }

@@ -141,8 +141,7 @@ static void sweep_step(struct sweep *s, unsigned lanes)
 	free(s);
 }
 
-static void on_fetched(struct fetch_wait *wait, int code,
-		       const struct err *err ATTR_UNUSED)
+static void on_fetched(struct fetch_wait *wait, int code, const struct err *)
 {
 	struct sweep_lane *lane = container_of(wait, struct sweep_lane, wait);
 	struct sweep *s = lane->sweep;

@@ -15,8 +15,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "core/policy/placement.h"
 
 struct rpc_call;

@@ -129,8 +129,7 @@ static void moved_continue(struct moved_drop *m)
 	env_release(env);
 }
 
-static void on_moved_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
-			 const struct err *err ATTR_UNUSED)
+static void on_moved_set(struct peer_set_wait *wait, int, const struct err *)
 {
 	moved_continue(container_of(wait, struct moved_drop, set));
 }

@@ -37,8 +37,7 @@ void plan_remove(struct replicas *replicas, struct replica_plan *p)
 }
 
 /* The next decision finds the result in the file. */
-static void on_info(struct file_wait *wait ATTR_UNUSED, int code ATTR_UNUSED,
-		    const struct err *err ATTR_UNUSED)
+static void on_info(struct file_wait *, int, const struct err *)
 {
 }
 

@@ -67,8 +67,7 @@ static struct file_info primary_info(const struct file *f)
 	return info;
 }
 
-static void on_info(struct file_wait *wait, int code,
-		    const struct err *err ATTR_UNUSED)
+static void on_info(struct file_wait *wait, int code, const struct err *)
 {
 	struct describe_call *d =
 		container_of(wait, struct describe_call, info);

@@ -100,8 +100,7 @@ static void on_info(struct file_wait *wait, int code, const struct err *err)
 	base_continue(container_of(wait, struct draft_base, info), code, err);
 }
 
-static void on_master_checked(struct cluster_call *call, int code ATTR_UNUSED,
-			      const void *reply ATTR_UNUSED)
+static void on_master_checked(struct cluster_call *call, int, const void *)
 {
 	struct draft_base *base =
 		container_of(call, struct draft_base, suspect);

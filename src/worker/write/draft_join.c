@@ -50,7 +50,7 @@ static void join_end(struct draft_join *j)
 	env_release(drafts->env);
 }
 
-static void on_join_abandoned(struct store_draft_req *req, int code ATTR_UNUSED)
+static void on_join_abandoned(struct store_draft_req *req, int)
 {
 	join_end(container_of(req, struct draft_join, req));
 }

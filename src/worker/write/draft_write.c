@@ -865,7 +865,7 @@ static void change_reply(struct draft_change *c)
 	env_release(drafts->env);
 }
 
-static void on_abandoned(struct store_draft_req *req, int code ATTR_UNUSED)
+static void on_abandoned(struct store_draft_req *req, int)
 {
 	change_reply(container_of(req, struct draft_change, req));
 }

@@ -262,7 +262,7 @@ static struct draft_task *task_new(struct worker_draft *d)
 	return c;
 }
 
-static void on_task_done(struct store_draft_req *req, int code ATTR_UNUSED)
+static void on_task_done(struct store_draft_req *req, int)
 {
 	struct draft_task *c = container_of(req, struct draft_task, req);
 	struct worker_draft *d = c->draft;

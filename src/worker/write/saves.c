@@ -104,7 +104,7 @@ static struct save_update *save_update_new(struct saves *s, uint64_t file,
 	return u;
 }
 
-static void save_update_end(struct store_req *req, ssize_t result ATTR_UNUSED)
+static void save_update_end(struct store_req *req, ssize_t)
 {
 	struct save_update *u = container_of(req, struct save_update, req);
 	struct saves *s = u->saves;
@@ -117,8 +117,7 @@ static void save_update_end(struct store_req *req, ssize_t result ATTR_UNUSED)
 }
 
 static void save_update_on_mount(struct mount_wait *wait, struct open_mount *m,
-				 int code ATTR_UNUSED,
-				 const struct err *err ATTR_UNUSED)
+				 int, const struct err *)
 {
 	struct save_update *u = container_of(wait, struct save_update, mount);
 	struct save *v = map_get(&u->saves->by_id, u->req.file);

@@ -20,7 +20,7 @@
 #define REAL_CAPACITY (UINT64_C(64) << 20)
 
 /* Declares a wrapper, and the function behind it. */
-#define WRAP(name) extern __typeof__(name) __wrap_##name, __real_##name
+#define WRAP(name) extern typeof(name) __wrap_##name, __real_##name
 
 WRAP(store_drop);
 WRAP(store_file_state);

@@ -168,8 +168,7 @@ static void command_run(const char *line)
 }
 
 /* The next line is sent only after the answer, so none stays in the buffer. */
-static void on_input(void *owner ATTR_UNUSED, int fd ATTR_UNUSED,
-		     unsigned events ATTR_UNUSED)
+static void on_input(void *, int, unsigned)
 {
 	char line[512];
 

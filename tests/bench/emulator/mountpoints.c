@@ -34,13 +34,13 @@ static struct list mountpoints = { &mountpoints, &mountpoints };
 static uint64_t invalidations;
 static char *listed_path;
 
-static bool on_changed(void *owner ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+static bool on_changed(void *, uint64_t)
 {
 	invalidations++;
 	return true;
 }
 
-static void on_relisted(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static void on_relisted(void *, uint64_t)
 {
 	invalidations++;
 }
@@ -50,8 +50,7 @@ uint64_t mountpoints_count_invalidations(void)
 	return invalidations;
 }
 
-static void on_leader(struct cluster_call *call, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_leader(struct cluster_call *call, int code, const void *)
 {
 	struct mountpoint *m = container_of(call, struct mountpoint, call);
 	const struct leases_options o = {

@@ -33,8 +33,7 @@ static void storage_end_read(struct ufs_req *req, ssize_t result)
 }
 
 /* `driver` marks our requests, and `state` those that are waiting. */
-static void storage_read(struct ufs *u ATTR_UNUSED, struct ufs_req *req,
-			 ufs_done_fn done)
+static void storage_read(struct ufs *, struct ufs_req *req, ufs_done_fn done)
 {
 	memset(req->buf, 0, req->len);
 	req->done = done;

@@ -1,7 +1,6 @@
 /* Requests and responses of the endpoint, apart from their connections. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdio.h>
 
 #include "objects.h"

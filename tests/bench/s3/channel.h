@@ -2,7 +2,6 @@
 #pragma once
 
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 struct channel {

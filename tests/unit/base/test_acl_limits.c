@@ -32,16 +32,15 @@ static uint32_t nfs4_mode(const struct nfs4_acl *acl, uint32_t mode)
 
 static uint32_t posix_mode(int named, int group, uint32_t mode)
 {
-	unsigned char acl[4 + 5 * 8] = {
-		[0] = 2, [4] = 1, [12] = 2, [20] = 4, [28] = 16, [36] = 32
-	};
+	unsigned char acl[4 + 5 * 8] = { [0] = 2,  [4] = 1,   [12] = 2,
+					 [20] = 4, [28] = 16, [36] = 32 };
 
 	acl[14] = (unsigned char)named;
 	acl[22] = (unsigned char)group;
 	return acl_limited_mode(mode | acl_limits_of_posix(acl, sizeof(acl)));
 }
 
-static void a_mask_gives_the_group_nothing(void **state ATTR_UNUSED)
+static void a_mask_gives_the_group_nothing(void **)
 {
 	assert_int_equal(posix_mode(4, 0, 0640), 0600);
 	assert_int_equal(posix_mode(6, 4, 0664), 0644);
@@ -50,7 +49,7 @@ static void a_mask_gives_the_group_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(posix_mode(7, 7, 02775), 02775);
 }
 
-static void nfs4_entries_count_in_order(void **state ATTR_UNUSED)
+static void nfs4_entries_count_in_order(void **)
 {
 	struct nfs4_acl acl = { .len = 4 };
 

@@ -19,7 +19,7 @@ static uint32_t by_definition(const uint8_t *buf, size_t len)
 	return ~crc;
 }
 
-static void known_values(void **state ATTR_UNUSED)
+static void known_values(void **)
 {
 	uint8_t zeros[32] = { 0 };
 
@@ -30,7 +30,7 @@ static void known_values(void **state ATTR_UNUSED)
 	assert_int_equal(crc32_gzip(0, "123456789", 9), UINT32_C(0xcbf43926));
 }
 
-static void every_length_and_alignment(void **state ATTR_UNUSED)
+static void every_length_and_alignment(void **)
 {
 	uint8_t buf[300];
 	size_t start, len;
@@ -43,7 +43,7 @@ static void every_length_and_alignment(void **state ATTR_UNUSED)
 					 by_definition(buf + start, len));
 }
 
-static void parts_give_the_same_as_the_whole(void **state ATTR_UNUSED)
+static void parts_give_the_same_as_the_whole(void **)
 {
 	const char text[] = "the quick brown fox jumps over the lazy dog";
 	uint32_t whole = crc32c(0, text, strlen(text));

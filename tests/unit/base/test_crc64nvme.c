@@ -22,14 +22,14 @@ static uint64_t by_definition(const uint8_t *buf, size_t len)
 	return ~crc;
 }
 
-static void known_values(void **state ATTR_UNUSED)
+static void known_values(void **)
 {
 	assert_int_equal(crc64nvme(0, "", 0), 0);
 	assert_int_equal(crc64nvme(0, "123456789", 9),
 			 UINT64_C(0xae8b14860a799888));
 }
 
-static void every_length_and_alignment(void **state ATTR_UNUSED)
+static void every_length_and_alignment(void **)
 {
 	uint8_t buf[300];
 	size_t start, len;
@@ -42,7 +42,7 @@ static void every_length_and_alignment(void **state ATTR_UNUSED)
 					 by_definition(buf + start, len));
 }
 
-static void parts_give_the_same_as_the_whole(void **state ATTR_UNUSED)
+static void parts_give_the_same_as_the_whole(void **)
 {
 	uint8_t buf[100];
 	size_t cut;
@@ -55,7 +55,7 @@ static void parts_give_the_same_as_the_whole(void **state ATTR_UNUSED)
 }
 
 /* Pieces below 32 bytes use the tables on every processor. */
-static void the_tables_match_the_definition(void **state ATTR_UNUSED)
+static void the_tables_match_the_definition(void **)
 {
 	static uint8_t buf[31 * 4000];
 	uint64_t crc = 0;

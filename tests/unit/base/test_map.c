@@ -10,7 +10,7 @@ static uint64_t key(size_t i)
 	return (uint64_t)i << 32 | 7;
 }
 
-static void what_was_put_is_got(void **state ATTR_UNUSED)
+static void what_was_put_is_got(void **)
 {
 	struct map m;
 	size_t i;
@@ -28,7 +28,7 @@ static void what_was_put_is_got(void **state ATTR_UNUSED)
 	map_close(&m);
 }
 
-static void removing_leaves_all_others(void **state ATTR_UNUSED)
+static void removing_leaves_all_others(void **)
 {
 	struct map m;
 	size_t i;
@@ -44,7 +44,7 @@ static void removing_leaves_all_others(void **state ATTR_UNUSED)
 	map_close(&m);
 }
 
-static void a_walk_sees_each_once(void **state ATTR_UNUSED)
+static void a_walk_sees_each_once(void **)
 {
 	unsigned char seen[100] = { 0 };
 	struct map_slot *slot;
@@ -75,7 +75,7 @@ static size_t longest_row(const struct map *m)
 }
 
 /* As with what a worker reports, which comes in the order of its own map. */
-static void one_is_filled_in_the_order_of_another(void **state ATTR_UNUSED)
+static void one_is_filled_in_the_order_of_another(void **)
 {
 	const struct map_slot *slot;
 	struct map from, to;

@@ -9,7 +9,7 @@ static bool secret(const char *key)
 	return option_is_secret(key, strlen(key));
 }
 
-static void keys_and_tokens_are_secret(void **state ATTR_UNUSED)
+static void keys_and_tokens_are_secret(void **)
 {
 	assert_true(secret("aws.accessKeyId"));
 	assert_true(secret("aws.secretKey"));
@@ -22,7 +22,7 @@ static void keys_and_tokens_are_secret(void **state ATTR_UNUSED)
 	assert_true(secret("fs.azure.sas.pictures.datafile"));
 }
 
-static void the_rest_is_shown(void **state ATTR_UNUSED)
+static void the_rest_is_shown(void **)
 {
 	assert_false(secret("s3.endpoint"));
 	assert_false(secret("aws.profile"));
@@ -36,7 +36,7 @@ static void the_rest_is_shown(void **state ATTR_UNUSED)
 	assert_false(secret(""));
 }
 
-static void secrets_are_found_in_uris(void **state ATTR_UNUSED)
+static void secrets_are_found_in_uris(void **)
 {
 	static const char *const with[] = {
 		"https://me:word@host/dir",

@@ -9,7 +9,7 @@ static bool ok(const char *path)
 	return path_ok(path, strlen(path));
 }
 
-static void only_absolute_paths_without_dots_are_ok(void **state ATTR_UNUSED)
+static void only_absolute_paths_without_dots_are_ok(void **)
 {
 	assert_true(ok("/"));
 	assert_true(ok("//"));
@@ -23,7 +23,7 @@ static void only_absolute_paths_without_dots_are_ok(void **state ATTR_UNUSED)
 	assert_false(path_ok("/a\0b", 4));
 }
 
-static void names_are_bounded(void **state ATTR_UNUSED)
+static void names_are_bounded(void **)
 {
 	char name[PATH_NAME_MAX + 1];
 
@@ -36,7 +36,7 @@ static void names_are_bounded(void **state ATTR_UNUSED)
 	assert_true(path_name_ok("...", 3));
 }
 
-static void components_come_one_by_one(void **state ATTR_UNUSED)
+static void components_come_one_by_one(void **)
 {
 	const char path[] = "//ab/c//";
 	size_t at = 0, len;

@@ -7,7 +7,7 @@
 
 enum { NOW_MS = 50000 };
 
-static void work_is_delayed_by_its_cost(void **state ATTR_UNUSED)
+static void work_is_delayed_by_its_cost(void **)
 {
 	struct rate_limiter l = { .rate = 1000 };
 
@@ -18,7 +18,7 @@ static void work_is_delayed_by_its_cost(void **state ATTR_UNUSED)
 	assert_int_equal(rate_limiter_delay_ms(&l, NOW_MS + 1000), 0);
 }
 
-static void costs_below_a_millisecond_add_up(void **state ATTR_UNUSED)
+static void costs_below_a_millisecond_add_up(void **)
 {
 	struct rate_limiter l = { .rate = 10000 };
 
@@ -27,7 +27,7 @@ static void costs_below_a_millisecond_add_up(void **state ATTR_UNUSED)
 	assert_int_equal(rate_limiter_delay_ms(&l, NOW_MS), 100);
 }
 
-static void idle_time_counts_up_to_the_burst(void **state ATTR_UNUSED)
+static void idle_time_counts_up_to_the_burst(void **)
 {
 	struct rate_limiter l = { .rate = 1000, .burst_ms = 200 };
 
@@ -37,7 +37,7 @@ static void idle_time_counts_up_to_the_burst(void **state ATTR_UNUSED)
 	assert_int_equal(rate_limiter_delay_ms(&l, 2 * NOW_MS), 100);
 }
 
-static void the_delay_can_be_bounded(void **state ATTR_UNUSED)
+static void the_delay_can_be_bounded(void **)
 {
 	struct rate_limiter l = { .rate = 1, .max_delay_ms = 10000 };
 
@@ -46,7 +46,7 @@ static void the_delay_can_be_bounded(void **state ATTR_UNUSED)
 	assert_int_equal(rate_limiter_delay_ms(&l, NOW_MS + 10000), 0);
 }
 
-static void a_rate_of_zero_is_no_limit(void **state ATTR_UNUSED)
+static void a_rate_of_zero_is_no_limit(void **)
 {
 	struct rate_limiter l = { .rate = 1 };
 
@@ -56,7 +56,7 @@ static void a_rate_of_zero_is_no_limit(void **state ATTR_UNUSED)
 	assert_int_equal(rate_limiter_delay_ms(&l, NOW_MS), 0);
 }
 
-static void huge_charges_do_not_overflow(void **state ATTR_UNUSED)
+static void huge_charges_do_not_overflow(void **)
 {
 	struct rate_limiter l = { .rate = 1 };
 
@@ -66,7 +66,7 @@ static void huge_charges_do_not_overflow(void **state ATTR_UNUSED)
 	}
 }
 
-static void backoff_doubles_up_to_its_maximum(void **state ATTR_UNUSED)
+static void backoff_doubles_up_to_its_maximum(void **)
 {
 	assert_int_equal(backoff_ms(0, 100, 5000), 100);
 	assert_int_equal(backoff_ms(5, 100, 5000), 3200);

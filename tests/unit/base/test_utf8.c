@@ -26,7 +26,7 @@ static void for_json(const char *name, const char *want)
 	free(text);
 }
 
-static void characters_have_their_length(void **state ATTR_UNUSED)
+static void characters_have_their_length(void **)
 {
 	assert_int_equal(utf8_length("a", 1), 1);
 	assert_int_equal(utf8_length("\u00fc", 2), 2);
@@ -40,7 +40,7 @@ static void characters_have_their_length(void **state ATTR_UNUSED)
 	assert_int_equal(utf8_length("", 0), 0);
 }
 
-static void printable_names_are_unchanged(void **state ATTR_UNUSED)
+static void printable_names_are_unchanged(void **)
 {
 	static const char *const names[] = {
 		"",
@@ -59,7 +59,7 @@ static void printable_names_are_unchanged(void **state ATTR_UNUSED)
 	}
 }
 
-static void control_characters_are_escaped(void **state ATTR_UNUSED)
+static void control_characters_are_escaped(void **)
 {
 	for_people("a\nb\033[31m\x7f", "a\\012b\\033[31m\\177");
 	for_people("a\302\23331m", "a\\302\\23331m");
@@ -69,7 +69,7 @@ static void control_characters_are_escaped(void **state ATTR_UNUSED)
 	for_people("a\xff\x9b", "a\\377\\233");
 }
 
-static void different_names_are_different_in_json(void **state ATTR_UNUSED)
+static void different_names_are_different_in_json(void **)
 {
 	for_json("a\xff"
 		 "b",

@@ -14,7 +14,7 @@ static struct fixture {
 	size_t text_len;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.cli.group = "fs";
@@ -23,7 +23,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fclose(f.cli.out);
 	fclose(f.cli.errors);
@@ -51,7 +51,7 @@ static int run(const char *group, const char *line)
 	return rv;
 }
 
-static void help_shows_every_command(void **state ATTR_UNUSED)
+static void help_shows_every_command(void **)
 {
 	assert_int_equal(run("fs", "help"), CLI_DONE);
 	assert_non_null(strstr(f.out, "  mount "));
@@ -59,14 +59,14 @@ static void help_shows_every_command(void **state ATTR_UNUSED)
 	assert_null(strstr(f.out, "  doctor "));
 }
 
-static void a_commands_help_shows_its_options(void **state ATTR_UNUSED)
+static void a_commands_help_shows_its_options(void **)
 {
 	assert_int_equal(run("fs", "ls --help"), CLI_DONE);
 	assert_non_null(strstr(f.out, "-R, --recursive"));
 	assert_non_null(strstr(f.out, "--json"));
 }
 
-static void misuse_is_two_and_says_how(void **state ATTR_UNUSED)
+static void misuse_is_two_and_says_how(void **)
 {
 	assert_int_equal(run("fs", "nosuch"), CLI_USAGE);
 	assert_non_null(strstr(f.errors, "no such command: \"nosuch\""));
@@ -79,14 +79,14 @@ static void misuse_is_two_and_says_how(void **state ATTR_UNUSED)
 	assert_int_equal(run("fs", "cat --json /x"), CLI_USAGE);
 }
 
-static void a_relative_path_needs_a_mountpoint(void **state ATTR_UNUSED)
+static void a_relative_path_needs_a_mountpoint(void **)
 {
 	assert_int_equal(run("fs", "stat some/file"), CLI_USAGE);
 	assert_non_null(
 		strstr(f.errors, "some/file: not below an acached mountpoint"));
 }
 
-static void no_cluster_is_said_at_once(void **state ATTR_UNUSED)
+static void no_cluster_is_said_at_once(void **)
 {
 	assert_int_equal(run("fs", "ls --state /nonexistent /"), CLI_FAILED);
 	assert_non_null(strstr(f.errors, "no cluster runs in /nonexistent"));
@@ -106,7 +106,7 @@ static void is_path(const char *arg, const char *want)
 	cli_close(&f.cli);
 }
 
-static void paths_of_the_namespace_are_absolute(void **state ATTR_UNUSED)
+static void paths_of_the_namespace_are_absolute(void **)
 {
 	is_path("/a/b", "/a/b");
 	is_path("/a//./b/../c/", "/a/c");
@@ -130,7 +130,7 @@ static void completes(const char *a, const char *b, const char *c,
 	free(text);
 }
 
-static void completion_asks_the_same_table(void **state ATTR_UNUSED)
+static void completion_asks_the_same_table(void **)
 {
 	completes("fs", "lo", NULL, "load\nloadMetadata\nlocation\n");
 	completes("fs", "ls", "--re", "--recursive\n--refresh\n--reverse\n");
@@ -141,12 +141,11 @@ static void completion_asks_the_same_table(void **state ATTR_UNUSED)
 	completes("admin", "scrub", "--r", "--rate\n");
 }
 
-static void a_choice_completes_by_its_words(void **state ATTR_UNUSED)
+static void a_choice_completes_by_its_words(void **)
 {
-	char *argv[] = { (char *)(uintptr_t) "fs",
-			 (char *)(uintptr_t) "checksum",
-			 (char *)(uintptr_t) "--algorithm",
-			 (char *)(uintptr_t) "" };
+	char *argv[] = { (char *)(uintptr_t)"fs", (char *)(uintptr_t)"checksum",
+			 (char *)(uintptr_t)"--algorithm",
+			 (char *)(uintptr_t)"" };
 	FILE *out = open_memstream(&f.text, &f.text_len);
 
 	assert_int_equal(cli_complete(out, 4, argv), CLI_DONE);
@@ -154,7 +153,7 @@ static void a_choice_completes_by_its_words(void **state ATTR_UNUSED)
 	assert_string_equal(f.text, "md5\nsha256\ncrc32c\n");
 }
 
-static void what_is_no_choice_is_misuse(void **state ATTR_UNUSED)
+static void what_is_no_choice_is_misuse(void **)
 {
 	assert_int_equal(run("fs", "checksum -a sha1 /x"), CLI_USAGE);
 	assert_non_null(strstr(f.errors, "--algorithm sha1: expected one of "

@@ -60,7 +60,7 @@ static void assert_facts(const char *line, const char *want)
 	assert_string_equal(got, want);
 }
 
-static void each_launcher_is_understood(void **state ATTR_UNUSED)
+static void each_launcher_is_understood(void **)
 {
 	assert_facts("RANK=1 true", "/  ");
 	assert_facts(OPEN_MPI, "1/4  7");
@@ -72,7 +72,7 @@ static void each_launcher_is_understood(void **state ATTR_UNUSED)
 	assert_facts("JOB_COMPLETION_INDEX=3", "3/  ");
 }
 
-static void the_innermost_launcher_counts(void **state ATTR_UNUSED)
+static void the_innermost_launcher_counts(void **)
 {
 	assert_facts(SKYPILOT OPEN_MPI, "1/4  7");
 	assert_facts(SLURM OPEN_MPI, "1/4  7");
@@ -82,7 +82,7 @@ static void the_innermost_launcher_counts(void **state ATTR_UNUSED)
 		     "9/16  r.");
 }
 
-static void torchrun_has_many_spellings(void **state ATTR_UNUSED)
+static void torchrun_has_many_spellings(void **)
 {
 	assert_facts("torchrun --standalone t.py --nnodes 2", "/1  ");
 	assert_facts("torchrun --nnodes 2 -m t --node-rank 1", "0/2  .");
@@ -96,7 +96,7 @@ static void torchrun_has_many_spellings(void **state ATTR_UNUSED)
 	assert_facts(KUBEFLOW "torchrun --nnodes=3 t", "1/3 a .5");
 }
 
-static void accelerate_has_options_and_a_file(void **state ATTR_UNUSED)
+static void accelerate_has_options_and_a_file(void **)
 {
 	static const char *const files[] = {
 		"# num_machines: 9\nmachine_rank: 2\nmain_process_ip: 'a' # "
@@ -130,7 +130,7 @@ static void accelerate_has_options_and_a_file(void **state ATTR_UNUSED)
 	}
 }
 
-static void lightning_has_variables_and_a_command(void **state ATTR_UNUSED)
+static void lightning_has_variables_and_a_command(void **)
 {
 	assert_facts(LIGHTNING "WORLD_SIZE=2 t", "1/2 a .5");
 	assert_facts(LIGHTNING "WORLD_SIZE=16 t fit --trainer.num_nodes 2",
@@ -144,7 +144,7 @@ static void lightning_has_variables_and_a_command(void **state ATTR_UNUSED)
 		"1/2 a .29400");
 }
 
-static void deepspeed_has_options_and_hosts(void **state ATTR_UNUSED)
+static void deepspeed_has_options_and_hosts(void **)
 {
 	static const struct {
 		const char *options, *want;
@@ -179,7 +179,7 @@ static void deepspeed_has_options_and_hosts(void **state ATTR_UNUSED)
 
 #define ACCELERATE "accelerate launch --num_machines 2 "
 
-static void some_ranks_are_ignored(void **state ATTR_UNUSED)
+static void some_ranks_are_ignored(void **)
 {
 	static const struct {
 		const char *line;
@@ -221,7 +221,7 @@ static bool has_ranks(const char *script)
 	return has;
 }
 
-static void scripts_show_further_nodes(void **state ATTR_UNUSED)
+static void scripts_show_further_nodes(void **)
 {
 	assert_true(has_ranks("cd x; torchrun \\\n --nnodes 12 t"));
 	assert_true(has_ranks("N=16\ntorchrun --nnodes=\"$N\" t"));
@@ -237,7 +237,7 @@ static void scripts_show_further_nodes(void **state ATTR_UNUSED)
 	assert_false(has_ranks("deepspeed --num_nodes 1 t"));
 }
 
-static void only_known_launchers_show_ranks_outside(void **state ATTR_UNUSED)
+static void only_known_launchers_show_ranks_outside(void **)
 {
 	static const struct {
 		const char *line;
@@ -290,7 +290,7 @@ static void only_known_launchers_show_ranks_outside(void **state ATTR_UNUSED)
 			fail_msg("%s", rows[i].line);
 }
 
-static void a_file_of_hosts_shows_ranks_outside(void **state ATTR_UNUSED)
+static void a_file_of_hosts_shows_ranks_outside(void **)
 {
 	const int fd = memfd_create("hosts", MFD_CLOEXEC);
 	char mpirun[64], unknown[64];

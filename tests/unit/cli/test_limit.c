@@ -16,7 +16,7 @@ enum { JOBS = 150, DATA_SETS = 6, DISK = 4000, DAY_S = 24 * 3600 };
 static time_t now_s;
 
 time_t __wrap_time(time_t *out);
-time_t __wrap_time(time_t *out ATTR_UNUSED)
+time_t __wrap_time(time_t *)
 {
 	return now_s;
 }
@@ -86,7 +86,7 @@ static size_t count_records(const char *root)
 }
 
 /* Each slot is gone before the next job, so only the records remain. */
-static void the_limit_is_that_of_the_model(void **state ATTR_UNUSED)
+static void the_limit_is_that_of_the_model(void **)
 {
 	for (unsigned series = 0; series < 20; series++) {
 		unsigned seed = series;
@@ -123,7 +123,7 @@ static void the_limit_is_that_of_the_model(void **state ATTR_UNUSED)
 }
 
 /* The default size falls a little with each job while others fill the disk. */
-static void many_jobs_leave_few_records(void **state ATTR_UNUSED)
+static void many_jobs_leave_few_records(void **)
 {
 	char *root = tempdir_make();
 	struct surveyed_slot slot;
@@ -144,7 +144,7 @@ static void many_jobs_leave_few_records(void **state ATTR_UNUSED)
 	tempdir_remove(root);
 }
 
-static void the_data_set_outlasts_warm_jobs(void **state ATTR_UNUSED)
+static void the_data_set_outlasts_warm_jobs(void **)
 {
 	enum { OUTPUT = 10, DATA = 20, OTHER = 30 };
 	struct surveyed_slot s = {

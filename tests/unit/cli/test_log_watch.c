@@ -30,7 +30,7 @@ static void assert_shown(const char *expected)
 	free(line);
 }
 
-static void any_event_with_a_warning_is_shown_once(void **state ATTR_UNUSED)
+static void any_event_with_a_warning_is_shown_once(void **)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(formats); i++) {
 		log_configure("info", formats[i], "worker");
@@ -44,7 +44,7 @@ static void any_event_with_a_warning_is_shown_once(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_file_name_is_not_taken_for_a_field(void **state ATTR_UNUSED)
+static void a_file_name_is_not_taken_for_a_field(void **)
 {
 	static const char *const names[] = {
 		"a error=wrong " LOG_JOB_WARNING "=wrong",
@@ -65,7 +65,7 @@ static void a_file_name_is_not_taken_for_a_field(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_long_error_keeps_its_warning(void **state ATTR_UNUSED)
+static void a_long_error_keeps_its_warning(void **)
 {
 	char error[3000] = { 0 };
 

@@ -32,7 +32,7 @@ static void assert_place(unsigned node, unsigned nodes, unsigned tasks)
 	assert_int_equal(l.local_tasks, tasks);
 }
 
-static void only_a_slurm_step_has_several_nodes(void **state ATTR_UNUSED)
+static void only_a_slurm_step_has_several_nodes(void **)
 {
 	unsetenv("SLURM_STEP_ID");
 	unsetenv("SLURM_PTY_PORT");
@@ -52,7 +52,7 @@ static void only_a_slurm_step_has_several_nodes(void **state ATTR_UNUSED)
 	assert_place(0, 1, 1);
 }
 
-static void wrong_options_are_refused(void **state ATTR_UNUSED)
+static void wrong_options_are_refused(void **)
 {
 	static const struct launcher_options wrong[] = {
 		{ .rank = "0" },
@@ -69,7 +69,7 @@ static void wrong_options_are_refused(void **state ATTR_UNUSED)
 		assert_int_equal(launcher_detect(&l, &wrong[i], NULL), -EINVAL);
 }
 
-static void host_lists_are_expanded(void **state ATTR_UNUSED)
+static void host_lists_are_expanded(void **)
 {
 	static const char *const want[] = {
 		"a", "g09", "g10", "g17", "b-1", ""
@@ -86,7 +86,7 @@ static void host_lists_are_expanded(void **state ATTR_UNUSED)
 
 /* ---- the election ---- */
 
-static void the_journal_of_most_nodes_wins(void **state ATTR_UNUSED)
+static void the_journal_of_most_nodes_wins(void **)
 {
 	struct election_offer offers[] = {
 		{ .node = 0, .cluster = 1, .run = 4 },
@@ -103,7 +103,7 @@ static void the_journal_of_most_nodes_wins(void **state ATTR_UNUSED)
 	assert_ptr_equal(election_choose(offers, 3, true), &offers[1]);
 }
 
-static void the_latest_unpersisted_writes_win(void **state ATTR_UNUSED)
+static void the_latest_unpersisted_writes_win(void **)
 {
 	struct election_offer offers[] = {
 		{ .node = 0, .cluster = 1, .ended_ms = 5, .has_journal = true },
@@ -123,7 +123,7 @@ static void the_latest_unpersisted_writes_win(void **state ATTR_UNUSED)
 
 /* ---- leftovers ---- */
 
-static void the_latest_settled_runs_of_each_node_stay(void **state ATTR_UNUSED)
+static void the_latest_settled_runs_of_each_node_stay(void **)
 {
 	struct settled busy = { 0 }, all = { 0 };
 	char text[SETTLED_TEXT_SIZE];
@@ -139,7 +139,7 @@ static void the_latest_settled_runs_of_each_node_stay(void **state ATTR_UNUSED)
 	assert_false(settled_has(&all, 10));
 }
 
-static void the_summary_shows_the_slowest_disk(void **state ATTR_UNUSED)
+static void the_summary_shows_the_slowest_disk(void **)
 {
 	const struct summary nodes[] = {
 		{ .slow_disk = { 1, 2000, "2 s on a" } },
@@ -159,7 +159,7 @@ static void the_summary_shows_the_slowest_disk(void **state ATTR_UNUSED)
 	free(text);
 }
 
-static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
+static void many_nodes_cause_one_short_warning(void **)
 {
 	char *reports[1024], *text;
 
@@ -189,7 +189,7 @@ static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
 static char *cache;
 static unsigned warnings;
 
-static void on_warning(void *owner ATTR_UNUSED, const char *text)
+static void on_warning(void *, const char *text)
 {
 	warnings += strstr(text, "unpersisted") != NULL;
 }
@@ -239,7 +239,7 @@ static struct meeting *begin(const char *storage, bool writable, char dir[512])
 	return m;
 }
 
-static void a_slot_is_reused_if_idle_and_whole(void **state ATTR_UNUSED)
+static void a_slot_is_reused_if_idle_and_whole(void **)
 {
 	char first[512], next[512];
 	struct meeting *m;
@@ -261,7 +261,7 @@ static void a_slot_is_reused_if_idle_and_whole(void **state ATTR_UNUSED)
 	tempdir_remove(cache);
 }
 
-static void only_unpersisted_writes_never_expire(void **state ATTR_UNUSED)
+static void only_unpersisted_writes_never_expire(void **)
 {
 	const struct timespec long_ago[2] = { { 1, 0 }, { 1, 0 } };
 	char clean[512], dirty[512], next[512];
@@ -286,8 +286,7 @@ static void only_unpersisted_writes_never_expire(void **state ATTR_UNUSED)
 	tempdir_remove(cache);
 }
 
-static void unpersisted_writes_are_found_among_many_slots(
-	void **state ATTR_UNUSED)
+static void unpersisted_writes_are_found_among_many_slots(void **)
 {
 	const struct timespec long_ago[2] = { { 1, 0 }, { 1, 0 } };
 	char dirty[512], next[512];
@@ -313,7 +312,7 @@ static void set_version(const char *dir, unsigned version)
 	fclose(record);
 }
 
-static void a_newer_slot_is_kept_but_not_chosen(void **state ATTR_UNUSED)
+static void a_newer_slot_is_kept_but_not_chosen(void **)
 {
 	char newer[512], next[512];
 
@@ -330,8 +329,7 @@ static void a_newer_slot_is_kept_but_not_chosen(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_slot_that_another_job_has_taken_is_contested(
-	void **state ATTR_UNUSED)
+static void a_slot_that_another_job_has_taken_is_contested(void **)
 {
 	static const struct launcher jobs[] = { { "a", .nodes = 1 },
 						{ "a", .nodes = 1 },
@@ -378,7 +376,7 @@ static int offer_of(struct slots *node, char dirs[][512], int n)
 }
 
 /* The hosts 1, 2 and 3 have left a slot each, and the first has the journal. */
-static void nodes_on_one_disk_take_a_slot_each(void **state ATTR_UNUSED)
+static void nodes_on_one_disk_take_a_slot_each(void **)
 {
 	static const struct launcher job = { "a", .nodes = 2 };
 	static const struct slot_use use = { .key = 'a' };

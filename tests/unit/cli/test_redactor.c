@@ -27,7 +27,7 @@ static void assert_redacts(const char *text, const char *want)
 	}
 }
 
-static void known_values_are_removed_anywhere(void **state ATTR_UNUSED)
+static void known_values_are_removed_anywhere(void **)
 {
 	redactor_add(&redactor, "sesame", 6);
 	redactor_add(&redactor, "sesame street", 13);
@@ -38,7 +38,7 @@ static void known_values_are_removed_anywhere(void **state ATTR_UNUSED)
 	redactor_close(&redactor);
 }
 
-static void secrets_are_recognized_by_their_form(void **state ATTR_UNUSED)
+static void secrets_are_recognized_by_their_form(void **)
 {
 	static const char *const cases[][2] = {
 		{ "s3://id:a/b@c@bucket/x y", "s3://" R "@bucket/x y" },
@@ -70,7 +70,7 @@ static void secrets_are_recognized_by_their_form(void **state ATTR_UNUSED)
 		assert_redacts(cases[i][0], cases[i][1]);
 }
 
-static void diagnostic_text_is_kept(void **state ATTR_UNUSED)
+static void diagnostic_text_is_kept(void **)
 {
 	static const char *const cases[] = {
 		"cluster.key-file: /etc/acached/key\t# default",

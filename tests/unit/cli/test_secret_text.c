@@ -23,7 +23,7 @@ static void assert_secret(const char *text, bool is_file, const char *wanted)
 	free(copy);
 }
 
-static void the_last_assignment_of_the_name_counts(void **state ATTR_UNUSED)
+static void the_last_assignment_of_the_name_counts(void **)
 {
 	static const char *const texts[] = {
 		NAME "=old\n" NAME "=new\n",
@@ -44,7 +44,7 @@ static void the_last_assignment_of_the_name_counts(void **state ATTR_UNUSED)
 		assert_secret(texts[i], true, "new");
 }
 
-static void passwords_keep_their_signs(void **state ATTR_UNUSED)
+static void passwords_keep_their_signs(void **)
 {
 	static const char *const secrets[] = { "aB=cd", "ABCD=", "ABCD==",
 					       "#a;b",  "a$b",   "a b" };
@@ -63,7 +63,7 @@ static void passwords_keep_their_signs(void **state ATTR_UNUSED)
 	assert_secret("ABCD=e #f", false, "ABCD=e #f");
 }
 
-static void errors_name_the_line_and_no_secret(void **state ATTR_UNUSED)
+static void errors_name_the_line_and_no_secret(void **)
 {
 	static const char *const lines[] = {
 		"OLD_" NAME "=xyz", "export TOKEN = xyz",

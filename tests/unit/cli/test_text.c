@@ -15,7 +15,7 @@ static const char *size(uint64_t bytes)
 	return out;
 }
 
-static void sizes_are_in_binary_units(void **state ATTR_UNUSED)
+static void sizes_are_in_binary_units(void **)
 {
 	assert_string_equal(size(0), "0B");
 	assert_string_equal(size(1023), "1023B");
@@ -23,7 +23,7 @@ static void sizes_are_in_binary_units(void **state ATTR_UNUSED)
 	assert_string_equal(size(UINT64_C(3) << 29), "1.50GB");
 }
 
-static void sizes_are_read(void **state ATTR_UNUSED)
+static void sizes_are_read(void **)
 {
 	static const char *const wrong[] = { "",
 					     "-1",
@@ -46,7 +46,7 @@ static void sizes_are_read(void **state ATTR_UNUSED)
 		assert_int_equal(text_parse_size(wrong[i], &n), -EINVAL);
 }
 
-static void modes_look_as_ls_shows_them(void **state ATTR_UNUSED)
+static void modes_look_as_ls_shows_them(void **)
 {
 	char mode[11];
 
@@ -58,7 +58,7 @@ static void modes_look_as_ls_shows_them(void **state ATTR_UNUSED)
 	assert_string_equal(mode, "lrwxrwxrwx");
 }
 
-static void a_name_cannot_forge_a_line(void **state ATTR_UNUSED)
+static void a_name_cannot_forge_a_line(void **)
 {
 	char *text = NULL;
 	size_t len = 0;
@@ -85,7 +85,7 @@ static void prints(const char *name, const char *want)
 	free(text);
 }
 
-static void json_does_nothing_to_a_terminal(void **state ATTR_UNUSED)
+static void json_does_nothing_to_a_terminal(void **)
 {
 	prints("gr\u00fc\u00dfe", "\"gr\u00fc\u00dfe\"");
 	prints("a\033[1m", "\"a\\u001B[1m\"");
@@ -93,7 +93,7 @@ static void json_does_nothing_to_a_terminal(void **state ATTR_UNUSED)
 	prints("a\xff", "\"a\ufffdff\"");
 }
 
-static void a_user_is_looked_up_by_number(void **state ATTR_UNUSED)
+static void a_user_is_looked_up_by_number(void **)
 {
 	const char *root = text_user(0);
 
@@ -103,7 +103,7 @@ static void a_user_is_looked_up_by_number(void **state ATTR_UNUSED)
 	assert_string_equal(text_group(4000000000u), "4000000000");
 }
 
-static void replicas_are_described_in_plain_words(void **state ATTR_UNUSED)
+static void replicas_are_described_in_plain_words(void **)
 {
 	char *text = replicas_text(
 		text_str("3 copies, on workers 1, 2 (coming), 3 (coming): "

@@ -21,7 +21,7 @@
 	.storage_ms = 9000, .unforeseen_ms = 8000, .unforeseen_reads = 500
 #define PROBES .missing_ms = 7000, .missing_names = 500
 
-static void each_cause_is_found(void **state ATTR_UNUSED)
+static void each_cause_is_found(void **)
 {
 	EXPECT(WAIT_SLOW_DISK, .disk_ms = 6000);
 	EXPECT(WAIT_SMALL_CACHE, .storage_ms = 9000, .overflow_bytes = 400);
@@ -30,7 +30,7 @@ static void each_cause_is_found(void **state ATTR_UNUSED)
 	EXPECT(WAIT_UNFORESEEN_READS, MISSES);
 }
 
-static void the_root_cause_wins(void **state ATTR_UNUSED)
+static void the_root_cause_wins(void **)
 {
 	EXPECT(WAIT_SMALL_CACHE, MISSES, .throttled_ms = 9000,
 	       .overflow_bytes = 400);
@@ -40,7 +40,7 @@ static void the_root_cause_wins(void **state ATTR_UNUSED)
 	EXPECT(WAIT_SLOW_DISK, MISSES, .disk_ms = 9000);
 }
 
-static void doubt_gives_no_cause(void **state ATTR_UNUSED)
+static void doubt_gives_no_cause(void **)
 {
 	EXPECT(WAIT_UNKNOWN, .storage_ms = 10000);
 	EXPECT(WAIT_UNKNOWN, .storage_ms = 4000, .overflow_bytes = 900);
@@ -51,7 +51,7 @@ static void doubt_gives_no_cause(void **state ATTR_UNUSED)
 	       .missing_names = 500);
 }
 
-static void a_short_wait_needs_no_cause(void **state ATTR_UNUSED)
+static void a_short_wait_needs_no_cause(void **)
 {
 	const struct wait_facts brief = { .job_ms = 1000,
 					  .wait_ms = 1000,
@@ -66,7 +66,7 @@ static void a_short_wait_needs_no_cause(void **state ATTR_UNUSED)
 			 WAIT_UNKNOWN);
 }
 
-static void concurrent_waits_count_once(void **state ATTR_UNUSED)
+static void concurrent_waits_count_once(void **)
 {
 	struct wait_clock c = { 0 };
 
@@ -90,7 +90,7 @@ static bool merged_text_has(struct summary sum, const char *line,
 }
 
 /* A node of release 0.9.0 sends only the start of the line. */
-static void a_cause_needs_the_counts_of_all_nodes(void **state ATTR_UNUSED)
+static void a_cause_needs_the_counts_of_all_nodes(void **)
 {
 	const struct summary node = {
 		.wait_ms = 5000,

@@ -87,8 +87,7 @@ static void make_set(struct fake *f, struct set *s)
 	}
 }
 
-static void serve_workers(void *role, struct rpc_call *call,
-			  const void *request ATTR_UNUSED)
+static void serve_workers(void *role, struct rpc_call *call, const void *)
 {
 	struct fake_node *n = role;
 	struct set set;
@@ -99,8 +98,7 @@ static void serve_workers(void *role, struct rpc_call *call,
 		rpc_reply(call, &set.reply);
 }
 
-static void serve_known_set(void *role, struct rpc_call *call,
-			    const void *request ATTR_UNUSED)
+static void serve_known_set(void *role, struct rpc_call *call, const void *)
 {
 	struct fake_node *n = role;
 	struct known_set_reply reply = { 0 };
@@ -219,8 +217,7 @@ static void serve_release(void *role, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
-static void serve_explain(void *role, struct rpc_call *call,
-			  const void *request ATTR_UNUSED)
+static void serve_explain(void *role, struct rpc_call *call, const void *)
 {
 	const struct explain_reply reply = { 0 };
 	struct fake_node *n = role;

@@ -59,8 +59,7 @@ struct attr fake_attr(const struct fake_cluster *f)
 			      .persistence = TO_BE_PERSISTED };
 }
 
-static void serve_workers(void *role, struct rpc_call *call,
-			  const void *request ATTR_UNUSED)
+static void serve_workers(void *role, struct rpc_call *call, const void *)
 {
 	const struct fake_cluster *f = ((struct fake_process *)role)->cluster;
 	struct worker_info infos[FAKE_WORKERS];
@@ -84,8 +83,7 @@ static void serve_workers(void *role, struct rpc_call *call,
 			});
 }
 
-static void serve_plan_write(void *role, struct rpc_call *call,
-			     const void *request ATTR_UNUSED)
+static void serve_plan_write(void *role, struct rpc_call *call, const void *)
 {
 	const struct fake_cluster *f = ((struct fake_process *)role)->cluster;
 
@@ -148,8 +146,7 @@ static void serve_commit(void *role, struct rpc_call *call, const void *request)
 				.applied.attrs = { &f->commits[i].attr, 1 } });
 }
 
-static void serve_persist(void *role, struct rpc_call *call,
-			  const void *request ATTR_UNUSED)
+static void serve_persist(void *role, struct rpc_call *call, const void *)
 {
 	struct fake_cluster *f = ((struct fake_process *)role)->cluster;
 

@@ -13,14 +13,14 @@ static struct fixture {
 	uint64_t id;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	fake_init(&f.fake);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fake_close(&f.fake);
 	return 0;
@@ -43,8 +43,7 @@ static void getattr(uint64_t id)
 	assert_int_equal(f.done, 0);
 }
 
-static void on_mount(struct cluster_call *call ATTR_UNUSED, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_mount(struct cluster_call *, int code, const void *)
 {
 	f.code = code;
 	f.done++;
@@ -58,7 +57,7 @@ static void mount(const char *path)
 	client_run(f.fake.client, &f.call, client_mount(&m), on_mount);
 }
 
-static void a_call_reaches_the_master(void **state ATTR_UNUSED)
+static void a_call_reaches_the_master(void **)
 {
 	getattr(42);
 	fake_run(&f.fake, 20);
@@ -67,7 +66,7 @@ static void a_call_reaches_the_master(void **state ATTR_UNUSED)
 	assert_int_equal(f.id, 42);
 }
 
-static void a_refusal_is_passed_on(void **state ATTR_UNUSED)
+static void a_refusal_is_passed_on(void **)
 {
 	getattr(FAKE_GONE);
 	fake_run(&f.fake, 20);
@@ -76,7 +75,7 @@ static void a_refusal_is_passed_on(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.master[0].calls, 1);
 }
 
-static void who_does_not_lead_is_not_asked_again(void **state ATTR_UNUSED)
+static void who_does_not_lead_is_not_asked_again(void **)
 {
 	f.fake.master[0].not_leader = true;
 	getattr(1);
@@ -89,7 +88,7 @@ static void who_does_not_lead_is_not_asked_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.master[1].calls, 2);
 }
 
-static void a_master_that_is_down_is_passed_over(void **state ATTR_UNUSED)
+static void a_master_that_is_down_is_passed_over(void **)
 {
 	fake_stop(&f.fake.master[0]);
 	getattr(1);
@@ -98,7 +97,7 @@ static void a_master_that_is_down_is_passed_over(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-static void a_retry_carries_the_same_sequence(void **state ATTR_UNUSED)
+static void a_retry_carries_the_same_sequence(void **)
 {
 	struct fake_node *first = &f.fake.master[0];
 	struct fake_node *second = &f.fake.master[1];
@@ -123,7 +122,7 @@ static void a_retry_carries_the_same_sequence(void **state ATTR_UNUSED)
 	assert_int_equal(second->sequence[1], 3);
 }
 
-static void without_any_master_it_waits_and_gives_up(void **state ATTR_UNUSED)
+static void without_any_master_it_waits_and_gives_up(void **)
 {
 	fake_stop(&f.fake.master[0]);
 	fake_stop(&f.fake.master[1]);
@@ -137,7 +136,7 @@ static void without_any_master_it_waits_and_gives_up(void **state ATTR_UNUSED)
 					       "master: unix:/m"));
 }
 
-static void who_asks_again_at_once_has_waited_already(void **state ATTR_UNUSED)
+static void who_asks_again_at_once_has_waited_already(void **)
 {
 	fake_stop(&f.fake.master[0]);
 	fake_stop(&f.fake.master[1]);
@@ -161,7 +160,7 @@ static void who_asks_again_at_once_has_waited_already(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, 0);
 }
 
-static void a_master_that_comes_back_in_time_answers(void **state ATTR_UNUSED)
+static void a_master_that_comes_back_in_time_answers(void **)
 {
 	fake_stop(&f.fake.master[0]);
 	fake_stop(&f.fake.master[1]);
@@ -174,7 +173,7 @@ static void a_master_that_comes_back_in_time_answers(void **state ATTR_UNUSED)
 }
 
 /* A long call to a master that is there is no missing master. */
-static void a_slow_answer_is_waited_for(void **state ATTR_UNUSED)
+static void a_slow_answer_is_waited_for(void **)
 {
 	const struct mount_reply reply = { .id = 1 };
 	struct fake_node *m = &f.fake.master[0];
@@ -191,7 +190,7 @@ static void a_slow_answer_is_waited_for(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-static void a_master_cut_off_is_noticed(void **state ATTR_UNUSED)
+static void a_master_cut_off_is_noticed(void **)
 {
 	getattr(1);
 	fake_run(&f.fake, 20);
@@ -204,7 +203,7 @@ static void a_master_cut_off_is_noticed(void **state ATTR_UNUSED)
 	sim_net_part(f.fake.net, f.fake.loop, f.fake.master[0].loop, false);
 }
 
-static void a_waiting_call_can_be_cancelled(void **state ATTR_UNUSED)
+static void a_waiting_call_can_be_cancelled(void **)
 {
 	fake_stop(&f.fake.master[0]);
 	fake_stop(&f.fake.master[1]);
@@ -217,7 +216,7 @@ static void a_waiting_call_can_be_cancelled(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, -ECANCELED);
 }
 
-static void a_call_in_flight_can_be_cancelled(void **state ATTR_UNUSED)
+static void a_call_in_flight_can_be_cancelled(void **)
 {
 	struct fake_node *m = &f.fake.master[0];
 
@@ -232,7 +231,7 @@ static void a_call_in_flight_can_be_cancelled(void **state ATTR_UNUSED)
 	assert_int_equal(m->cancelled, 1);
 }
 
-static void closing_ends_every_call(void **state ATTR_UNUSED)
+static void closing_ends_every_call(void **)
 {
 	f.fake.master[0].hold = true;
 	mount("/slow");
@@ -245,8 +244,7 @@ static void closing_ends_every_call(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, -ECANCELED);
 }
 
-static void on_explain(struct cluster_call *call ATTR_UNUSED, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_explain(struct cluster_call *, int code, const void *)
 {
 	f.code = code;
 	f.done++;
@@ -259,7 +257,7 @@ static void ask_worker(uint32_t worker)
 		   on_explain);
 }
 
-static void one_worker_can_be_asked(void **state ATTR_UNUSED)
+static void one_worker_can_be_asked(void **)
 {
 	f.fake.n_workers = 3;
 	ask_worker(2);
@@ -270,7 +268,7 @@ static void one_worker_can_be_asked(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.worker[0].explained, 0);
 }
 
-static void a_worker_that_does_not_exist_is_waited_for(void **state ATTR_UNUSED)
+static void a_worker_that_does_not_exist_is_waited_for(void **)
 {
 	ask_worker(2);
 	fake_run(&f.fake, 10000);
@@ -294,7 +292,7 @@ static void ask_worker_now(uint32_t worker)
 		   on_explain);
 }
 
-static void who_has_just_joined_can_be_asked_now(void **state ATTR_UNUSED)
+static void who_has_just_joined_can_be_asked_now(void **)
 {
 	ask_worker_now(1);
 	fake_run(&f.fake, 20);
@@ -311,7 +309,7 @@ static void who_has_just_joined_can_be_asked_now(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, ERR_NO_WORKER);
 }
 
-static void who_says_nothing_now_is_soon_not_asked(void **state ATTR_UNUSED)
+static void who_says_nothing_now_is_soon_not_asked(void **)
 {
 	int i;
 

@@ -40,7 +40,7 @@ void __wrap_workpool_submit(struct workpool *pool, struct loop *loop,
 	__real_workpool_submit(pool, loop, t, work, done);
 }
 
-static void a_detached_mountpoint_cannot_answer(void **state ATTR_UNUSED)
+static void a_detached_mountpoint_cannot_answer(void **)
 {
 	struct held_dirs found = { 0 };
 	struct err err = { 0 };
@@ -53,7 +53,7 @@ static void a_detached_mountpoint_cannot_answer(void **state ATTR_UNUSED)
 	held_dirs_close(&found);
 }
 
-static void an_overlay_counts_after_pivot_root(void **state ATTR_UNUSED)
+static void an_overlay_counts_after_pivot_root(void **)
 {
 	const char *file = "/proc/7/mountinfo";
 
@@ -64,7 +64,7 @@ static void an_overlay_counts_after_pivot_root(void **state ATTR_UNUSED)
 	assert_int_equal(mountpoints_each_hold(file, NULL, NULL), -EBUSY);
 }
 
-static void a_failed_search_pauses_for_a_minute(void **state ATTR_UNUSED)
+static void a_failed_search_pauses_for_a_minute(void **)
 {
 	struct client c = { .loop = sim_new() };
 	struct census_taker *t = census_taker_new(&c);

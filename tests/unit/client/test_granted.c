@@ -22,8 +22,8 @@ static struct fixture {
 ssize_t __wrap_preadv2(int fd, const struct iovec *iov, int n, off_t offset,
 		       int flags);
 
-ssize_t __wrap_preadv2(int fd, const struct iovec *iov, int n ATTR_UNUSED,
-		       off_t offset, int flags)
+ssize_t __wrap_preadv2(int fd, const struct iovec *iov, int, off_t offset,
+		       int flags)
 {
 	f.tries++;
 	assert_int_equal(flags, RWF_NOWAIT);
@@ -34,7 +34,7 @@ ssize_t __wrap_preadv2(int fd, const struct iovec *iov, int n ATTR_UNUSED,
 		     iov->iov_len < f.cached ? iov->iov_len : f.cached, offset);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){
 		.grant.fd = memfd_create("granted", MFD_CLOEXEC),
@@ -44,7 +44,7 @@ static int setup(void **state ATTR_UNUSED)
 	return write(f.grant.fd, "0123456789", 10) != 10;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return close(f.grant.fd);
 }
@@ -54,8 +54,7 @@ static uint64_t counted(void)
 	return metric_value(METRIC_bytes_local) - f.counted;
 }
 
-static void only_a_file_of_unknown_length_may_end_early(
-	void **state ATTR_UNUSED)
+static void only_a_file_of_unknown_length_may_end_early(void **)
 {
 	assert_int_equal(client_grant_read(&f.grant, f.buf, 3, 6, 20), 3);
 	assert_memory_equal(f.buf, "678", 3);
@@ -65,7 +64,7 @@ static void only_a_file_of_unknown_length_may_end_early(
 	assert_int_equal(counted(), 7);
 }
 
-static void a_try_needs_the_whole_range_in_memory(void **state ATTR_UNUSED)
+static void a_try_needs_the_whole_range_in_memory(void **)
 {
 	f.cached = 7;
 	assert_false(client_grant_try_read(&f.grant, f.buf, 8, 1));
@@ -77,7 +76,7 @@ static void a_try_needs_the_whole_range_in_memory(void **state ATTR_UNUSED)
 	assert_int_equal(counted(), 7);
 }
 
-static void an_unsupported_file_system_is_tried_once(void **state ATTR_UNUSED)
+static void an_unsupported_file_system_is_tried_once(void **)
 {
 	f.error = EOPNOTSUPP;
 	assert_false(client_grant_try_read(&f.grant, f.buf, 5, 0));
@@ -89,7 +88,7 @@ static void an_unsupported_file_system_is_tried_once(void **state ATTR_UNUSED)
 	assert_int_equal(f.tries, 1);
 }
 
-static void only_a_range_in_memory_is_sent(void **state ATTR_UNUSED)
+static void only_a_range_in_memory_is_sent(void **)
 {
 	const int fd = client_grant_try_send(&f.grant, 6, 2);
 

@@ -32,7 +32,7 @@ static struct fixture {
 	uint64_t until_ms;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&f, 0, sizeof(f));
 	f.seed = 1;
@@ -42,7 +42,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fake_close(&f.fake);
 	return 0;
@@ -134,7 +134,7 @@ static void freeze_at_random(void)
 	}
 }
 
-static void a_worker_that_hangs_is_hardly_noticed(void **state ATTR_UNUSED)
+static void a_worker_that_hangs_is_hardly_noticed(void **)
 {
 	begin(READS, READERS);
 	while (f.done < READS && loop_now_ms(f.fake.loop) < 3600000) {
@@ -155,8 +155,7 @@ static void a_worker_that_hangs_is_hardly_noticed(void **state ATTR_UNUSED)
 }
 
 /* Every read takes longer than the longest delay before a hedge. */
-static void a_slow_cluster_stays_within_the_hedge_budget(
-	void **state ATTR_UNUSED)
+static void a_slow_cluster_stays_within_the_hedge_budget(void **)
 {
 	const struct sim_net_faults slow = { 100, 400, 0 };
 	const uint64_t all = 20000;
@@ -172,7 +171,7 @@ static void a_slow_cluster_stays_within_the_hedge_budget(
 }
 
 /* Connections break, bytes are delayed, workers hang, and readers give up. */
-static void no_byte_is_wrong_whatever_fails(void **state ATTR_UNUSED)
+static void no_byte_is_wrong_whatever_fails(void **)
 {
 	const struct sim_net_faults faults = { 1, 60, 2000 };
 	unsigned i;
@@ -195,7 +194,7 @@ static void no_byte_is_wrong_whatever_fails(void **state ATTR_UNUSED)
 }
 
 /* The hedges go to workers without the block, which refuse them at once. */
-static void a_home_that_fetches_is_waited_for(void **state ATTR_UNUSED)
+static void a_home_that_fetches_is_waited_for(void **)
 {
 	unsigned i;
 

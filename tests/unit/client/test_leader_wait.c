@@ -18,21 +18,20 @@ struct test_call {
 static struct fake fake;
 static struct test_call first, second;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	fake_init_waiting(&fake, LONG_MS);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fake_close(&fake);
 	assert_int_equal(metric_value(METRIC_leader_waits), 0);
 	return 0;
 }
 
-static void on_reply(struct cluster_call *call, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_reply(struct cluster_call *call, int code, const void *)
 {
 	struct test_call *t = container_of(call, struct test_call, call);
 
@@ -62,7 +61,7 @@ static void assert_times_out_in(const struct test_call *t, unsigned ms)
 	assert_int_equal(t->code, -ETIMEDOUT);
 }
 
-static void a_call_outlasts_an_outage(void **state ATTR_UNUSED)
+static void a_call_outlasts_an_outage(void **)
 {
 	stop_masters();
 	start(&first, client_getattr(1, 0));
@@ -77,7 +76,7 @@ static void a_call_outlasts_an_outage(void **state ATTR_UNUSED)
 	assert_int_not_equal(second.code, -ETIMEDOUT);
 }
 
-static void a_retry_after_the_timeout_waits_briefly(void **state ATTR_UNUSED)
+static void a_retry_after_the_timeout_waits_briefly(void **)
 {
 	stop_masters();
 	start(&first, client_getattr(1, 0));
@@ -90,7 +89,7 @@ static void a_retry_after_the_timeout_waits_briefly(void **state ATTR_UNUSED)
 	assert_times_out_in(&first, LONG_MS);
 }
 
-static void a_hurried_call_shortens_no_other(void **state ATTR_UNUSED)
+static void a_hurried_call_shortens_no_other(void **)
 {
 	stop_masters();
 	start(&first, client_getattr(1, 0));
@@ -100,7 +99,7 @@ static void a_hurried_call_shortens_no_other(void **state ATTR_UNUSED)
 	assert_times_out_in(&first, LONG_MS);
 }
 
-static void a_call_that_is_hurried_late_ends_soon(void **state ATTR_UNUSED)
+static void a_call_that_is_hurried_late_ends_soon(void **)
 {
 	stop_masters();
 	start(&first, client_getattr(1, 0));
@@ -110,7 +109,7 @@ static void a_call_that_is_hurried_late_ends_soon(void **state ATTR_UNUSED)
 	assert_true(first.done);
 }
 
-static void a_stop_limits_all_waits(void **state ATTR_UNUSED)
+static void a_stop_limits_all_waits(void **)
 {
 	stop_masters();
 	start(&first, client_getattr(1, 0));
@@ -132,19 +131,19 @@ static void call_a_stopped_worker(void (*meanwhile)(void))
 	start(&first, client_worker_report(1));
 }
 
-static void the_wait_for_a_worker_is_as_usual(void **state ATTR_UNUSED)
+static void the_wait_for_a_worker_is_as_usual(void **)
 {
 	call_a_stopped_worker(NULL);
 	assert_times_out_in(&first, USUAL_MS);
 }
 
-static void without_a_leader_a_worker_may_have_moved(void **state ATTR_UNUSED)
+static void without_a_leader_a_worker_may_have_moved(void **)
 {
 	call_a_stopped_worker(stop_masters);
 	assert_times_out_in(&first, LONG_MS);
 }
 
-static void a_worker_has_the_usual_time_afterwards(void **state ATTR_UNUSED)
+static void a_worker_has_the_usual_time_afterwards(void **)
 {
 	call_a_stopped_worker(stop_masters);
 	fake_run(&fake, 3 * USUAL_MS);
@@ -156,7 +155,7 @@ static void a_worker_has_the_usual_time_afterwards(void **state ATTR_UNUSED)
 	assert_int_equal(first.code, -ETIMEDOUT);
 }
 
-static void the_wait_may_be_shorter_than_usual(void **state ATTR_UNUSED)
+static void the_wait_may_be_shorter_than_usual(void **)
 {
 	fake_close(&fake);
 	fake_init_waiting(&fake, 5000);

@@ -63,19 +63,18 @@ static struct client *client_on(struct loop *loop)
 	return client_new(loop, &o);
 }
 
-static bool on_changed(void *owner ATTR_UNUSED, uint64_t id)
+static bool on_changed(void *, uint64_t id)
 {
 	f.told = id;
 	return true;
 }
 
-static void on_relisted(void *owner ATTR_UNUSED, uint64_t dir)
+static void on_relisted(void *, uint64_t dir)
 {
 	f.relisted = dir;
 }
 
-static size_t list_open(void *owner ATTR_UNUSED, uint64_t *inos,
-			size_t max ATTR_UNUSED)
+static size_t list_open(void *, uint64_t *inos, size_t)
 {
 	inos[0] = f.open;
 	return f.open != 0;
@@ -98,7 +97,7 @@ static void start_holder(bool successor)
 	sim_run(f.loop, 100);
 }
 
-static void on_closed(void *owner ATTR_UNUSED)
+static void on_closed(void *)
 {
 	f.leases = NULL;
 }
@@ -113,8 +112,7 @@ static void stop_holder(void)
 	sim_net_leave(f.net, f.holder_loop);
 }
 
-static void on_done(struct cluster_call *call ATTR_UNUSED, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *, int code, const void *)
 {
 	f.done = true;
 	f.code = code;
@@ -201,7 +199,7 @@ static unsigned kill_leader(void)
 	return leader;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.loop = sim_new();
@@ -221,7 +219,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	const unsigned leader = sim_quorum_elect(&f.masters);
 
@@ -239,7 +237,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_reply_is_valid_until_its_entry_changes(void **state ATTR_UNUSED)
+static void a_reply_is_valid_until_its_entry_changes(void **)
 {
 	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
 
@@ -251,8 +249,7 @@ static void a_reply_is_valid_until_its_entry_changes(void **state ATTR_UNUSED)
 	assert_true(holds(look_up(f.data, "a")));
 }
 
-static void a_negative_reply_is_valid_until_the_name_exists(
-	void **state ATTR_UNUSED)
+static void a_negative_reply_is_valid_until_the_name_exists(void **)
 {
 	struct kept none = look_up(f.data, "new");
 
@@ -268,7 +265,7 @@ static void a_negative_reply_is_valid_until_the_name_exists(
 }
 
 /* As in the first walk of a tree, where each directory was just listed. */
-static void an_earlier_change_leaves_a_reply_valid(void **state ATTR_UNUSED)
+static void an_earlier_change_leaves_a_reply_valid(void **)
 {
 	const struct client_create make = { .at = { 1, "x/y" },
 					    .mode = S_IFREG,
@@ -286,7 +283,7 @@ static void an_earlier_change_leaves_a_reply_valid(void **state ATTR_UNUSED)
 	assert_true(holds(y));
 }
 
-static void a_change_waits_for_the_kernel_ttl(void **state ATTR_UNUSED)
+static void a_change_waits_for_the_kernel_ttl(void **)
 {
 	const struct kept a = look_up(f.data, "a");
 
@@ -298,7 +295,7 @@ static void a_change_waits_for_the_kernel_ttl(void **state ATTR_UNUSED)
 	assert_in_range(await(), LOAN_MS - AT_ONCE_MS, LOAN_MS + 200);
 }
 
-static void an_attribute_ttl_delays_no_change(void **state ATTR_UNUSED)
+static void an_attribute_ttl_delays_no_change(void **)
 {
 	const struct kept a = look_up(f.data, "a");
 
@@ -328,7 +325,7 @@ static struct client_operation make_directory(const char *name)
 }
 
 /* Nor do they delay the renewal, however many there are. */
-static void own_changes_are_not_reported_back(void **state ATTR_UNUSED)
+static void own_changes_are_not_reported_back(void **)
 {
 	const struct kept missing = look_up(1, "never"),
 			  a = look_up(f.data, "a");
@@ -358,7 +355,7 @@ static void own_changes_are_not_reported_back(void **state ATTR_UNUSED)
 		leases_is_valid_ignoring_own(f.leases, missing.key, lasting));
 }
 
-static void a_partitioned_client_is_waited_for_once(void **state ATTR_UNUSED)
+static void a_partitioned_client_is_waited_for_once(void **)
 {
 	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
 
@@ -373,7 +370,7 @@ static void a_partitioned_client_is_waited_for_once(void **state ATTR_UNUSED)
 	assert_true(holds(look_up(f.data, "b")));
 }
 
-static void leases_outlive_their_leader(void **state ATTR_UNUSED)
+static void leases_outlive_their_leader(void **)
 {
 	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
 
@@ -389,8 +386,7 @@ static void leases_outlive_their_leader(void **state ATTR_UNUSED)
 	assert_true(replace("other/c") < AT_ONCE_MS);
 }
 
-static void a_new_leader_waits_for_a_partitioned_client(
-	void **state ATTR_UNUSED)
+static void a_new_leader_waits_for_a_partitioned_client(void **)
 {
 	const struct kept a = look_up(f.data, "a");
 
@@ -400,7 +396,7 @@ static void a_new_leader_waits_for_a_partitioned_client(
 	assert_false(holds(a));
 }
 
-static void a_closed_session_delays_no_change(void **state ATTR_UNUSED)
+static void a_closed_session_delays_no_change(void **)
 {
 	look_up(f.data, "a");
 	stop_holder();
@@ -409,7 +405,7 @@ static void a_closed_session_delays_no_change(void **state ATTR_UNUSED)
 	assert_true(replace("a") < LEASE_MS / 2);
 }
 
-static void a_successor_honours_earlier_ttls(void **state ATTR_UNUSED)
+static void a_successor_honours_earlier_ttls(void **)
 {
 	look_up(f.data, "a");
 	sim_net_crash(f.net, f.holder_loop);
@@ -418,7 +414,7 @@ static void a_successor_honours_earlier_ttls(void **state ATTR_UNUSED)
 	assert_in_range(replace("a"), LOAN_MS - 100, LOAN_MS + 200);
 }
 
-static void an_unmount_invalidates_everything_below(void **state ATTR_UNUSED)
+static void an_unmount_invalidates_everything_below(void **)
 {
 	const struct kept c = look_up(look_up(f.data, "other").id, "c");
 
@@ -427,8 +423,7 @@ static void an_unmount_invalidates_everything_below(void **state ATTR_UNUSED)
 	assert_false(holds(c));
 }
 
-static void more_changes_than_the_log_has_are_not_missed(
-	void **state ATTR_UNUSED)
+static void more_changes_than_the_log_has_are_not_missed(void **)
 {
 	const struct kept a = look_up(f.data, "a");
 	const struct client_list again = { .path = "/data/other",
@@ -516,7 +511,7 @@ static struct sessions *sessions(void)
 			.master->term->sessions;
 }
 
-static void users_of_siblings_are_not_concerned(void **state ATTR_UNUSED)
+static void users_of_siblings_are_not_concerned(void **)
 {
 	struct kept mine;
 	uint64_t out;
@@ -535,8 +530,7 @@ static void users_of_siblings_are_not_concerned(void **state ATTR_UNUSED)
 	assert_int_equal(concerned_by("out/b/1"), 1);
 }
 
-static void a_directory_time_is_invalidated_once_per_use(
-	void **state ATTR_UNUSED)
+static void a_directory_time_is_invalidated_once_per_use(void **)
 {
 	struct kept out, page;
 
@@ -557,7 +551,7 @@ static void a_directory_time_is_invalidated_once_per_use(
 	assert_int_equal(concerned_by("out/5"), 0);
 }
 
-static void a_listing_is_invalidated_once_per_use(void **state ATTR_UNUSED)
+static void a_listing_is_invalidated_once_per_use(void **)
 {
 	struct kept page;
 
@@ -572,8 +566,7 @@ static void a_listing_is_invalidated_once_per_use(void **state ATTR_UNUSED)
 }
 
 /* The removed name has a TTL, which delays the acknowledgement. */
-static void a_lease_that_is_granted_again_outlasts_the_acknowledgement(
-	void **state ATTR_UNUSED)
+static void a_lease_that_is_granted_again_outlasts_the_acknowledgement(void **)
 {
 	struct cluster_call rename;
 	struct kept file, out, page;
@@ -598,7 +591,7 @@ static void a_lease_that_is_granted_again_outlasts_the_acknowledgement(
 	assert_false(holds(out));
 }
 
-static void a_removed_tree_concerns_only_its_users(void **state ATTR_UNUSED)
+static void a_removed_tree_concerns_only_its_users(void **)
 {
 	const struct kept a = look_up(f.data, "a");
 	struct kept deep;
@@ -617,7 +610,7 @@ static void a_removed_tree_concerns_only_its_users(void **state ATTR_UNUSED)
 }
 
 /* It needs a filter first, and then two batches. */
-static void many_leases_are_reported_to_a_new_leader(void **state ATTR_UNUSED)
+static void many_leases_are_reported_to_a_new_leader(void **)
 {
 	struct kept last;
 	char name[32];
@@ -656,7 +649,7 @@ static bool is_leased_after_recall(uint64_t dir)
 	return sessions_dir_is_leased(sessions(), dir);
 }
 
-static void a_recall_ends_a_lease_that_is_not_in_use(void **state ATTR_UNUSED)
+static void a_recall_ends_a_lease_that_is_not_in_use(void **)
 {
 	const struct kept other = look_up(f.data, "other"),
 			  a = look_up(f.data, "a");
@@ -681,7 +674,7 @@ static void a_recall_ends_a_lease_that_is_not_in_use(void **state ATTR_UNUSED)
 	assert_false(holds(c));
 }
 
-static void a_change_ends_an_idle_lease(void **state ATTR_UNUSED)
+static void a_change_ends_an_idle_lease(void **)
 {
 	const struct kept b = look_up(f.data, "b");
 
@@ -694,8 +687,7 @@ static void a_change_ends_an_idle_lease(void **state ATTR_UNUSED)
 
 /* Under any fault: once a change is acknowledged, the old reply is invalid and
  * its kernel TTL has expired. */
-static void no_fault_lets_an_old_answer_outlive_a_change(
-	void **state ATTR_UNUSED)
+static void no_fault_lets_an_old_answer_outlive_a_change(void **)
 {
 	unsigned seed = 1, round, ms, part_ms, heal_ms, kill_ms, dead, held = 0;
 	uint64_t lent_until_ms = 0, kernel_ttl_ms;
@@ -736,8 +728,7 @@ static void no_fault_lets_an_old_answer_outlive_a_change(
 	assert_true(held > 150);
 }
 
-static void on_burst_done(struct cluster_call *call ATTR_UNUSED, int code,
-			  const void *reply ATTR_UNUSED)
+static void on_burst_done(struct cluster_call *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	f.in_burst--;
@@ -745,8 +736,7 @@ static void on_burst_done(struct cluster_call *call ATTR_UNUSED, int code,
 
 /* Renewals overtake the calls that the leader has queued, among them the
  * holder's lookups and the change. */
-static void a_slow_leader_lets_no_old_answer_outlive_a_change(
-	void **state ATTR_UNUSED)
+static void a_slow_leader_lets_no_old_answer_outlive_a_change(void **)
 {
 	enum { BURST = 100 };
 	static struct cluster_call burst[BURST];
@@ -775,7 +765,7 @@ static void a_slow_leader_lets_no_old_answer_outlive_a_change(
 }
 
 /* 20 s of calls wait on the holder's connection. */
-static void a_lease_outlasts_a_burst(void **state ATTR_UNUSED)
+static void a_lease_outlasts_a_burst(void **)
 {
 	enum { BURST = 2000 };
 	static struct cluster_call burst[BURST];
@@ -794,14 +784,13 @@ static void a_lease_outlasts_a_burst(void **state ATTR_UNUSED)
 	call_cost_set(0, 0);
 }
 
-static void on_abandoned(struct cluster_call *call ATTR_UNUSED,
-			 int code ATTR_UNUSED, const void *reply ATTR_UNUSED)
+static void on_abandoned(struct cluster_call *, int, const void *)
 {
 	f.in_burst--;
 }
 
 /* Its successor may have made later changes by the time of its turn. */
-static void a_queued_change_ends_with_its_client(void **state ATTR_UNUSED)
+static void a_queued_change_ends_with_its_client(void **)
 {
 	enum { BURST = 100 };
 	static struct cluster_call burst[BURST + 1];
@@ -845,7 +834,7 @@ static void on_sharer_closed(void *owner)
 }
 
 /* Directories share slots, so a job's results would outdate its data set. */
-static void only_scratch_entries_outdate_pages(void **state ATTR_UNUSED)
+static void only_scratch_entries_outdate_pages(void **)
 {
 	const char *const all[] = { sim_address(1), sim_address(2),
 				    sim_address(3), NULL };

@@ -127,7 +127,7 @@ static void restart_leader(void)
 	sim_quorum_start(&f.masters, leader);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	struct host *h;
 
@@ -142,7 +142,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	struct host *h;
 
@@ -158,7 +158,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_lock_holds_against_all_other_owners(void **state ATTR_UNUSED)
+static void a_lock_holds_against_all_other_owners(void **)
 {
 	assert_int_equal(try(a, LOCK_SHARED), 0);
 	assert_int_equal(try(b, LOCK_SHARED), 0);
@@ -173,7 +173,7 @@ static void a_lock_holds_against_all_other_owners(void **state ATTR_UNUSED)
 	assert_int_equal(run(a, LOCKS_TEST, whole(1, LOCK_EXCLUSIVE)), 0);
 }
 
-static void a_waiter_gets_a_released_lock_at_once(void **state ATTR_UNUSED)
+static void a_waiter_gets_a_released_lock_at_once(void **)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	begin(b, LOCKS_WAIT, whole(1, LOCK_SHARED));
@@ -186,7 +186,7 @@ static void a_waiter_gets_a_released_lock_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(b->code, 0);
 }
 
-static void a_cancelled_lock_leaves_nothing(void **state ATTR_UNUSED)
+static void a_cancelled_lock_leaves_nothing(void **)
 {
 	unsigned ms;
 
@@ -204,7 +204,7 @@ static void a_cancelled_lock_leaves_nothing(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_new_leader_waits_for_all_lock_tables(void **state ATTR_UNUSED)
+static void a_new_leader_waits_for_all_lock_tables(void **)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	sim_stop(a->loop);
@@ -219,7 +219,7 @@ static void a_new_leader_waits_for_all_lock_tables(void **state ATTR_UNUSED)
 }
 
 /* The holder is slow too, so the leader finds no renewal when it goes on. */
-static void locks_outlast_pauses_of_the_masters(void **state ATTR_UNUSED)
+static void locks_outlast_pauses_of_the_masters(void **)
 {
 	enum { LEADER = 1, FOLLOWERS = 2 };
 	const unsigned leader = sim_quorum_elect(&f.masters);
@@ -245,7 +245,7 @@ static void locks_outlast_pauses_of_the_masters(void **state ATTR_UNUSED)
 	assert_int_equal(b->code, 0);
 }
 
-static void locks_outlast_a_long_time_without_masters(void **state ATTR_UNUSED)
+static void locks_outlast_a_long_time_without_masters(void **)
 {
 	unsigned i;
 
@@ -259,7 +259,7 @@ static void locks_outlast_a_long_time_without_masters(void **state ATTR_UNUSED)
 	assert_int_equal(try(a, LOCK_NONE), 0);
 }
 
-static void the_next_process_takes_over_the_locks(void **state ATTR_UNUSED)
+static void the_next_process_takes_over_the_locks(void **)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	host_kill(a);
@@ -271,7 +271,7 @@ static void the_next_process_takes_over_the_locks(void **state ATTR_UNUSED)
 	assert_int_equal(try(b, LOCK_SHARED), 0);
 }
 
-static void a_partitioned_client_learns_of_lost_locks(void **state ATTR_UNUSED)
+static void a_partitioned_client_learns_of_lost_locks(void **)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	assert_true(lock_keeper_has(keeper(), locks_session(a->locks, INO)));
@@ -305,8 +305,7 @@ static bool is_lost_on_return(void)
 	return locks_lost(a->locks, INO);
 }
 
-static void a_silent_host_keeps_locks_that_nobody_needs(
-	void **state ATTR_UNUSED)
+static void a_silent_host_keeps_locks_that_nobody_needs(void **)
 {
 	lock_and_fall_silent(LOCK_SHARED, 590000);
 	assert_int_equal(try(b, LOCK_SHARED), 0);
@@ -316,14 +315,14 @@ static void a_silent_host_keeps_locks_that_nobody_needs(
 	assert_int_equal(try(b, LOCK_EXCLUSIVE), -EAGAIN);
 }
 
-static void a_silent_host_yields_to_the_first_attempt(void **state ATTR_UNUSED)
+static void a_silent_host_yields_to_the_first_attempt(void **)
 {
 	lock_and_fall_silent(LOCK_EXCLUSIVE, 8000);
 	assert_int_equal(try(b, LOCK_SHARED), 0);
 	assert_true(is_lost_on_return());
 }
 
-static void a_silent_host_outlasts_a_futile_attempt(void **state ATTR_UNUSED)
+static void a_silent_host_outlasts_a_futile_attempt(void **)
 {
 	lock_and_fall_silent(LOCK_SHARED, 8000);
 	assert_int_equal(try(&f.hosts[2], LOCK_SHARED), 0);
@@ -339,14 +338,14 @@ static void a_silent_host_outlasts_a_futile_attempt(void **state ATTR_UNUSED)
 	assert_true(is_lost_on_return());
 }
 
-static void a_silent_host_yields_to_a_test(void **state ATTR_UNUSED)
+static void a_silent_host_yields_to_a_test(void **)
 {
 	lock_and_fall_silent(LOCK_EXCLUSIVE, 8000);
 	assert_int_equal(run(b, LOCKS_TEST, whole(1, LOCK_SHARED)), 0);
 	assert_true(is_lost_on_return());
 }
 
-static void a_silent_host_yields_to_a_commit(void **state ATTR_UNUSED)
+static void a_silent_host_yields_to_a_commit(void **)
 {
 	for (unsigned ms = 100; ms < 9000; ms += 8000) {
 		lock_and_fall_silent(LOCK_EXCLUSIVE, ms);
@@ -357,7 +356,7 @@ static void a_silent_host_yields_to_a_commit(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_commit_renews_its_own_session(void **state ATTR_UNUSED)
+static void a_commit_renews_its_own_session(void **)
 {
 	lock_and_fall_silent(LOCK_EXCLUSIVE, 8000);
 	assert_true(
@@ -368,13 +367,13 @@ static void a_commit_renews_its_own_session(void **state ATTR_UNUSED)
 	assert_false(is_lost_on_return());
 }
 
-static void silent_locks_end_after_ten_minutes(void **state ATTR_UNUSED)
+static void silent_locks_end_after_ten_minutes(void **)
 {
 	lock_and_fall_silent(LOCK_EXCLUSIVE, 610000);
 	assert_true(is_lost_on_return());
 }
 
-static void silent_locks_end_with_the_leader(void **state ATTR_UNUSED)
+static void silent_locks_end_with_the_leader(void **)
 {
 	lock_and_fall_silent(LOCK_EXCLUSIVE, 8000);
 	restart_leader();
@@ -384,7 +383,7 @@ static void silent_locks_end_with_the_leader(void **state ATTR_UNUSED)
 	assert_true(is_lost_on_return());
 }
 
-static void an_idle_session_ends(void **state ATTR_UNUSED)
+static void an_idle_session_ends(void **)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	assert_int_equal(try(a, LOCK_NONE), 0);
@@ -394,7 +393,7 @@ static void an_idle_session_ends(void **state ATTR_UNUSED)
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 }
 
-static void too_many_locks_are_refused(void **state ATTR_UNUSED)
+static void too_many_locks_are_refused(void **)
 {
 	struct held_lock byte = whole(1, LOCK_SHARED);
 	unsigned i;
@@ -435,7 +434,7 @@ static bool program_step(struct host *h)
 	return false;
 }
 
-static void there_are_never_two_holders(void **state ATTR_UNUSED)
+static void there_are_never_two_holders(void **)
 {
 	unsigned ms, holders, grants = 0;
 	struct host *h;

@@ -40,8 +40,7 @@ static struct fixture {
 	uint64_t lookups, pages_before;
 } f;
 
-static void on_done(struct cluster_call *call ATTR_UNUSED, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	f.done = true;
@@ -115,12 +114,12 @@ static void epoch(unsigned n)
 	sim_run(f.loop, 100);
 }
 
-static bool on_changed(void *owner ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+static bool on_changed(void *, uint64_t)
 {
 	return true;
 }
 
-static void on_relisted(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static void on_relisted(void *, uint64_t)
 {
 }
 
@@ -146,7 +145,7 @@ static void start(unsigned per_dir, size_t memory)
 	f.root = look_up(1, "m");
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	const char *const masters[] = { sim_address(1), NULL };
 
@@ -175,11 +174,11 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_closed(void *owner ATTR_UNUSED)
+static void on_closed(void *)
 {
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	name_prefetch_free(f.prefetch);
 	leases_close(f.leases, true, on_closed);
@@ -195,7 +194,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void each_directory_costs_a_few_calls(void **state ATTR_UNUSED)
+static void each_directory_costs_a_few_calls(void **)
 {
 	start(1000, NAMES_MEMORY);
 	epoch(FILES);
@@ -205,7 +204,7 @@ static void each_directory_costs_a_few_calls(void **state ATTR_UNUSED)
 	assert_int_equal(f.lookups + pages(), 0);
 }
 
-static void a_flat_directory_is_fetched_as_it_is_used(void **state ATTR_UNUSED)
+static void a_flat_directory_is_fetched_as_it_is_used(void **)
 {
 	start(FILES, NAMES_MEMORY);
 	epoch(5);
@@ -225,7 +224,7 @@ static void a_flat_directory_is_fetched_as_it_is_used(void **state ATTR_UNUSED)
 	assert_in_range(pages(), 1, 10);
 }
 
-static void a_small_cache_gets_few_pages(void **state ATTR_UNUSED)
+static void a_small_cache_gets_few_pages(void **)
 {
 	start(1000, 256 << 10);
 	epoch(2000);
@@ -240,7 +239,7 @@ static void make(const char *path, uint32_t type)
 	    on_done);
 }
 
-static void a_page_delays_no_writer_in_a_subdirectory(void **state ATTR_UNUSED)
+static void a_page_delays_no_writer_in_a_subdirectory(void **)
 {
 	static const char *const files[] = { "out/1", "out/2", "out/3",
 					     "out/4" };
@@ -270,7 +269,7 @@ static void a_page_delays_no_writer_in_a_subdirectory(void **state ATTR_UNUSED)
 
 /* A lookup can see a change before its invalidation arrives, and before a page
  * that was made earlier. */
-static void a_page_does_not_undo_a_newer_lookup(void **state ATTR_UNUSED)
+static void a_page_does_not_undo_a_newer_lookup(void **)
 {
 	const struct attr newer = { .id = 1 << 30 };
 	struct known_name k;
@@ -286,7 +285,7 @@ static void a_page_does_not_undo_a_newer_lookup(void **state ATTR_UNUSED)
 	assert_int_equal(look_up_file(0), newer.id);
 }
 
-static void it_may_be_freed_with_a_page_in_flight(void **state ATTR_UNUSED)
+static void it_may_be_freed_with_a_page_in_flight(void **)
 {
 	const struct lookup_reply found = { .attr.id = 99,
 					    .change = 1,

@@ -10,13 +10,13 @@ enum { MEMORY = 1 << 20 };
 static struct names n;
 static struct known_name room;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	names_init(&n, &(struct region_options){ .memory = MEMORY });
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	names_close(&n);
 	return 0;
@@ -40,7 +40,7 @@ static uint64_t get(uint64_t parent, const char *name)
 	return k ? k->attr.id : 0;
 }
 
-static void a_name_is_what_was_put_last(void **state ATTR_UNUSED)
+static void a_name_is_what_was_put_last(void **)
 {
 	assert_null(names_get(&n, 1, "a", 1, &room));
 	put(1, "a", 10, 5);
@@ -52,7 +52,7 @@ static void a_name_is_what_was_put_last(void **state ATTR_UNUSED)
 	assert_null(names_get(&n, 1, "a", 1, &room)->attr.version.ptr);
 }
 
-static void directories_do_not_share_names(void **state ATTR_UNUSED)
+static void directories_do_not_share_names(void **)
 {
 	put(1, "a", 10, 5);
 	put(2, "a", 20, 5);
@@ -72,7 +72,7 @@ static void put_numbered(uint64_t parent, unsigned i)
 	put(parent, name, 100 + i, 5);
 }
 
-static void the_newest_names_stay(void **state ATTR_UNUSED)
+static void the_newest_names_stay(void **)
 {
 	enum { MANY = 30000, BYTES_EACH = 125 };
 
@@ -85,8 +85,7 @@ static void the_newest_names_stay(void **state ATTR_UNUSED)
 	assert_int_equal(get(7, "image-030000.png"), 100 + MANY);
 }
 
-static void a_directory_is_complete_until_a_name_is_evicted(
-	void **state ATTR_UNUSED)
+static void a_directory_is_complete_until_a_name_is_evicted(void **)
 {
 	const struct lease_stamp stamp = { .position = 5 };
 
@@ -101,7 +100,7 @@ static void a_directory_is_complete_until_a_name_is_evicted(
 }
 
 /* Otherwise the rest of a listing could evict it, and it would seem missing. */
-static void a_name_that_is_put_again_is_not_evicted(void **state ATTR_UNUSED)
+static void a_name_that_is_put_again_is_not_evicted(void **)
 {
 	for (unsigned i = 0; i < 30000; i += 100) {
 		put(1, "a", 10, 5);
@@ -111,7 +110,7 @@ static void a_name_that_is_put_again_is_not_evicted(void **state ATTR_UNUSED)
 	}
 }
 
-static void every_attribute_is_kept(void **state ATTR_UNUSED)
+static void every_attribute_is_kept(void **)
 {
 	const struct attr a = { 1,           2, 3,  4,  5,  6,  { "etag", 4 },
 				{ "to", 2 }, 9, 10, 11, 12, 13, 14 };
@@ -130,14 +129,14 @@ static void every_attribute_is_kept(void **state ATTR_UNUSED)
 	assert_memory_equal(got->target.ptr, "to", 2);
 }
 
-static void an_update_that_does_not_fit_invalidates(void **state ATTR_UNUSED)
+static void an_update_that_does_not_fit_invalidates(void **)
 {
 	put(1, "a", 10, 5);
 	names_renew(&n, 10, &(struct attr){ .id = 20, .ino = 10 });
 	assert_int_equal(names_get_id(&n, 20, &room)->stamp.position, 0);
 }
 
-static void a_replaced_entry_can_stay(void **state ATTR_UNUSED)
+static void a_replaced_entry_can_stay(void **)
 {
 	n.keeps_replaced = true;
 	put(1, "a", 10, 5);
@@ -145,7 +144,7 @@ static void a_replaced_entry_can_stay(void **state ATTR_UNUSED)
 	assert_int_equal(names_get_id(&n, 10, &room)->stamp.position, 0);
 }
 
-static void names_go_on_with_the_next_version(void **state ATTR_UNUSED)
+static void names_go_on_with_the_next_version(void **)
 {
 	put(1, "a", 10, 5);
 	put(10, "", 10, 6);

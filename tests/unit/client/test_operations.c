@@ -9,7 +9,7 @@
 #include "client/operations.h"
 #include "fake.h"
 
-static void a_listing_defaults_to_all_entries(void **state ATTR_UNUSED)
+static void a_listing_defaults_to_all_entries(void **)
 {
 	const struct client_operation o =
 		client_list(&(struct client_list){ .id = 7 });
@@ -22,16 +22,16 @@ static void a_listing_defaults_to_all_entries(void **state ATTR_UNUSED)
 	assert_false(q->known);
 }
 
-static void a_mount_is_checked_unless_told_not_to(void **state ATTR_UNUSED)
+static void a_mount_is_checked_unless_told_not_to(void **)
 {
 	const struct client_mount checked = { .path = "/a", .uri = "s3://b" };
 	const struct client_mount not = { .unchecked = true };
 
 	assert_true(client_mount(&checked).request.mount.check);
-	assert_false(client_mount(&not ).request.mount.check);
+	assert_false(client_mount(&not).request.mount.check);
 }
 
-static void only_the_first_page_compares_the_store(void **state ATTR_UNUSED)
+static void only_the_first_page_compares_the_store(void **)
 {
 	assert_true(client_fsck_store(1, 0).request.fsck_store.start);
 	assert_false(client_fsck_store(1, 9).request.fsck_store.start);
@@ -45,7 +45,7 @@ static void on_answer(struct cluster_call *call, int code, const void *reply)
 }
 
 /* Running the same operation twice makes two separate changes. */
-static void each_run_of_a_change_has_its_own_origin(void **state ATTR_UNUSED)
+static void each_run_of_a_change_has_its_own_origin(void **)
 {
 	const struct client_operation mount =
 		client_mount(&(struct client_mount){ .path = "/a" });
@@ -63,7 +63,7 @@ static void each_run_of_a_change_has_its_own_origin(void **state ATTR_UNUSED)
 	fake_close(&f);
 }
 
-static void a_process_is_asked_by_its_address(void **state ATTR_UNUSED)
+static void a_process_is_asked_by_its_address(void **)
 {
 	const struct rpc_identity me = { .role = RPC_CLIENT };
 	struct client_process process = {

@@ -18,14 +18,14 @@ static struct fixture {
 	ssize_t n;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&f, 0, sizeof(f));
 	fake_init(&f.fake);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fake_close(&f.fake);
 	return 0;
@@ -91,7 +91,7 @@ static int open_id(uint64_t id)
 	return f.code;
 }
 
-static void bytes_come_from_a_worker(void **state ATTR_UNUSED)
+static void bytes_come_from_a_worker(void **)
 {
 	read_and_compare(5, 10, 100, 100);
 	assert_int_equal(f.fake.worker[0].reads, 1);
@@ -99,14 +99,14 @@ static void bytes_come_from_a_worker(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.set_asked, 1);
 }
 
-static void *get_buffer(struct client_read *read ATTR_UNUSED)
+static void *get_buffer(struct client_read *)
 {
 	assert_true(fake_reads(&f.fake) > 0);
 	f.buffers++;
 	return f.buf;
 }
 
-static void a_buffer_is_taken_when_bytes_arrive(void **state ATTR_UNUSED)
+static void a_buffer_is_taken_when_bytes_arrive(void **)
 {
 	memset(f.buf, 0xee, sizeof(f.buf));
 	f.read = (struct client_read){ .id = 5,
@@ -120,7 +120,7 @@ static void a_buffer_is_taken_when_bytes_arrive(void **state ATTR_UNUSED)
 	assert_int_equal(f.buffers, 1);
 }
 
-static void a_long_read_is_cut_at_blocks(void **state ATTR_UNUSED)
+static void a_long_read_is_cut_at_blocks(void **)
 {
 	f.fake.n_workers = 3;
 	read_and_compare(5, 100, 10 * FAKE_BLOCK - 100, 10 * FAKE_BLOCK - 100);
@@ -130,7 +130,7 @@ static void a_long_read_is_cut_at_blocks(void **state ATTR_UNUSED)
 	assert_true(f.fake.worker[2].reads > 0);
 }
 
-static void it_is_short_only_at_the_end(void **state ATTR_UNUSED)
+static void it_is_short_only_at_the_end(void **)
 {
 	read_and_compare(5, FAKE_CONTENT - 7, 50, 7);
 	read_and_compare(5, 0, FAKE_CONTENT + 100, FAKE_CONTENT);
@@ -138,8 +138,7 @@ static void it_is_short_only_at_the_end(void **state ATTR_UNUSED)
 	read_and_compare(5, 0, 0, 0);
 }
 
-static void what_lies_beyond_a_known_length_is_not_asked_for(
-	void **state ATTR_UNUSED)
+static void what_lies_beyond_a_known_length_is_not_asked_for(void **)
 {
 	f.read = (struct client_read){
 		.id = 5, .length = 100, .offset = 100, .buf = f.buf, .len = 10
@@ -151,7 +150,7 @@ static void what_lies_beyond_a_known_length_is_not_asked_for(
 	assert_int_equal(fake_reads(&f.fake), 0);
 }
 
-static void a_changed_file_says_so(void **state ATTR_UNUSED)
+static void a_changed_file_says_so(void **)
 {
 	start_read(FAKE_GONE, 0, 10);
 	fake_run(&f.fake, 100);
@@ -160,7 +159,7 @@ static void a_changed_file_says_so(void **state ATTR_UNUSED)
 	assert_int_equal(fake_reads(&f.fake), 1);
 }
 
-static void a_new_epoch_is_learned(void **state ATTR_UNUSED)
+static void a_new_epoch_is_learned(void **)
 {
 	read_and_compare(5, 0, 10, 10);
 	f.fake.epoch = 2;
@@ -169,7 +168,7 @@ static void a_new_epoch_is_learned(void **state ATTR_UNUSED)
 	assert_int_equal(fake_reads(&f.fake), 3);
 }
 
-static void who_refuses_an_old_epoch_tells_the_new_set(void **state ATTR_UNUSED)
+static void who_refuses_an_old_epoch_tells_the_new_set(void **)
 {
 	read_and_compare(5, 0, 10, 10);
 	fake_stop(&f.fake.master[0]);
@@ -208,7 +207,7 @@ static void say_in_use(void)
 	assert_in_range(ranked, 0, 100);
 }
 
-static void short_opens_are_reported_to_all_homes_once(void **state ATTR_UNUSED)
+static void short_opens_are_reported_to_all_homes_once(void **)
 {
 	const struct fake_node *w = f.fake.worker;
 
@@ -219,7 +218,7 @@ static void short_opens_are_reported_to_all_homes_once(void **state ATTR_UNUSED)
 	assert_true(w[0].used == 1 && w[1].used == 1 && w[2].used == 1);
 }
 
-static void reads_from_a_grant_are_reported_once(void **state ATTR_UNUSED)
+static void reads_from_a_grant_are_reported_once(void **)
 {
 	assert_int_equal(open_id(FAKE_GRANTED), 0);
 	read_and_compare(FAKE_GRANTED, 0, 10, 10);
@@ -229,7 +228,7 @@ static void reads_from_a_grant_are_reported_once(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.worker[0].used, 1);
 }
 
-static void the_shortest_report_interval_applies(void **state ATTR_UNUSED)
+static void the_shortest_report_interval_applies(void **)
 {
 	f.fake.n_workers = 3;
 	read_and_compare(5, 0, 10 * FAKE_BLOCK, 10 * FAKE_BLOCK);
@@ -241,7 +240,7 @@ static void the_shortest_report_interval_applies(void **state ATTR_UNUSED)
 	assert_int_equal(client_in_use_ms(f.fake.client), CLIENT_IN_USE_MS);
 }
 
-static void all_workers_are_soon_told_of_a_long_file(void **state ATTR_UNUSED)
+static void all_workers_are_soon_told_of_a_long_file(void **)
 {
 	const struct fake_node *w = f.fake.worker;
 
@@ -258,7 +257,7 @@ static void all_workers_are_soon_told_of_a_long_file(void **state ATTR_UNUSED)
 	assert_true(w[0].in_use == 2 && w[1].in_use == 2 && w[2].in_use == 1);
 }
 
-static void open_files_are_placed_once(void **state ATTR_UNUSED)
+static void open_files_are_placed_once(void **)
 {
 	static struct client_file files[5000];
 
@@ -275,7 +274,7 @@ static void open_files_are_placed_once(void **state ATTR_UNUSED)
 	assert_true(f.fake.worker[0].in_use > 6 * 2000);
 }
 
-static void a_worker_that_restarts_is_waited_for(void **state ATTR_UNUSED)
+static void a_worker_that_restarts_is_waited_for(void **)
 {
 	read_and_compare(5, 0, 10, 10);
 	fake_stop(&f.fake.worker[0]);
@@ -290,7 +289,7 @@ static void a_worker_that_restarts_is_waited_for(void **state ATTR_UNUSED)
 }
 
 /* What is known of the workers is enough for that. */
-static void it_comes_back_while_no_master_is_there(void **state ATTR_UNUSED)
+static void it_comes_back_while_no_master_is_there(void **)
 {
 	read_and_compare(5, 0, 10, 10);
 	fake_stop(&f.fake.master[0]);
@@ -304,7 +303,7 @@ static void it_comes_back_while_no_master_is_there(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 10);
 }
 
-static void a_worker_that_stays_away_ends_the_wait(void **state ATTR_UNUSED)
+static void a_worker_that_stays_away_ends_the_wait(void **)
 {
 	read_and_compare(5, 0, 10, 10);
 	fake_stop(&f.fake.worker[0]);
@@ -319,7 +318,7 @@ static void a_worker_that_stays_away_ends_the_wait(void **state ATTR_UNUSED)
 }
 
 /* Such a worker holds each read for a while, and then turns it away. */
-static void a_worker_without_a_master_ends_the_wait(void **state ATTR_UNUSED)
+static void a_worker_without_a_master_ends_the_wait(void **)
 {
 	struct fake_node *w = &f.fake.worker[0];
 
@@ -338,8 +337,7 @@ static void a_worker_without_a_master_ends_the_wait(void **state ATTR_UNUSED)
 }
 
 /* Others would fetch what it has. */
-static void a_home_that_is_back_in_a_second_is_waited_for(
-	void **state ATTR_UNUSED)
+static void a_home_that_is_back_in_a_second_is_waited_for(void **)
 {
 	unsigned i, home = 3;
 
@@ -383,7 +381,7 @@ static void part(struct fake_node *n, bool parted)
 	sim_net_part(f.fake.net, f.fake.loop, n->loop, parted);
 }
 
-static void without_the_home_the_next_one_serves(void **state ATTR_UNUSED)
+static void without_the_home_the_next_one_serves(void **)
 {
 	struct fake_node *home = find_home();
 	unsigned i;
@@ -406,8 +404,7 @@ static void without_the_home_the_next_one_serves(void **state ATTR_UNUSED)
 	assert_int_equal(home->instead_of, 0);
 }
 
-static void a_home_that_says_nothing_costs_a_second_once(
-	void **state ATTR_UNUSED)
+static void a_home_that_says_nothing_costs_a_second_once(void **)
 {
 	struct fake_node *home = find_home();
 	int i;
@@ -434,7 +431,7 @@ static void a_home_that_says_nothing_costs_a_second_once(
 }
 
 /* It fetches, perhaps, and another would do so again. */
-static void a_home_that_takes_its_time_is_waited_for(void **state ATTR_UNUSED)
+static void a_home_that_takes_its_time_is_waited_for(void **)
 {
 	struct fake_node *home = find_home();
 
@@ -448,8 +445,7 @@ static void a_home_that_takes_its_time_is_waited_for(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, 1);
 }
 
-static void one_that_is_alone_and_says_nothing_is_waited_for(
-	void **state ATTR_UNUSED)
+static void one_that_is_alone_and_says_nothing_is_waited_for(void **)
 {
 	read_and_compare(5, 0, 10, 10);
 	part(&f.fake.worker[0], true);
@@ -462,7 +458,7 @@ static void one_that_is_alone_and_says_nothing_is_waited_for(
 	assert_int_equal(f.n, 10);
 }
 
-static void an_open_waits_for_a_silent_home_no_longer(void **state ATTR_UNUSED)
+static void an_open_waits_for_a_silent_home_no_longer(void **)
 {
 	struct fake_node *home = find_home();
 
@@ -476,7 +472,7 @@ static void an_open_waits_for_a_silent_home_no_longer(void **state ATTR_UNUSED)
 	assert_int_equal(open_id(5), 0); /* of the next one, at once */
 }
 
-static void a_cut_in_mid_read_is_repaired(void **state ATTR_UNUSED)
+static void a_cut_in_mid_read_is_repaired(void **)
 {
 	const struct sim_net_faults faults = { 1, 20, 100000 };
 	int i;
@@ -492,7 +488,7 @@ static void a_cut_in_mid_read_is_repaired(void **state ATTR_UNUSED)
 	assert_true(fake_reads(&f.fake) > 100 * 2);
 }
 
-static void a_read_can_be_cancelled(void **state ATTR_UNUSED)
+static void a_read_can_be_cancelled(void **)
 {
 	f.fake.worker[0].hold = true;
 	start_read(5, 0, 10);
@@ -505,7 +501,7 @@ static void a_read_can_be_cancelled(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.worker[0].cancelled, 1);
 }
 
-static void a_granted_file_is_read_without_the_worker(void **state ATTR_UNUSED)
+static void a_granted_file_is_read_without_the_worker(void **)
 {
 	assert_int_equal(open_id(FAKE_GRANTED), 0);
 	assert_int_equal(f.open.length, FAKE_CONTENT);
@@ -516,7 +512,7 @@ static void a_granted_file_is_read_without_the_worker(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.worker[0].opens, 1);
 }
 
-static void opens_without_the_worker_are_told_later(void **state ATTR_UNUSED)
+static void opens_without_the_worker_are_told_later(void **)
 {
 	const struct fake_node *w = &f.fake.worker[0];
 
@@ -537,8 +533,7 @@ static void opens_without_the_worker_are_told_later(void **state ATTR_UNUSED)
 }
 
 /* The bytes that its file has lost are not an end of it. */
-static void a_granted_file_that_is_cut_is_read_from_the_worker(
-	void **state ATTR_UNUSED)
+static void a_granted_file_that_is_cut_is_read_from_the_worker(void **)
 {
 	open_id(FAKE_GRANTED);
 	assert_int_equal(ftruncate(f.fake.file, 5000), 0);
@@ -557,7 +552,7 @@ static void a_granted_file_that_is_cut_is_read_from_the_worker(
 	assert_true(fake_reads(&f.fake) > 0);
 }
 
-static void an_open_without_a_grant_is_still_told(void **state ATTR_UNUSED)
+static void an_open_without_a_grant_is_still_told(void **)
 {
 	assert_int_equal(open_id(5), 0);
 	assert_int_equal(f.fake.worker[0].opens, 1);
@@ -565,7 +560,7 @@ static void an_open_without_a_grant_is_still_told(void **state ATTR_UNUSED)
 	assert_int_equal(open_id(FAKE_GONE), -ESTALE);
 }
 
-static void an_open_does_not_fail_for_want_of_a_worker(void **state ATTR_UNUSED)
+static void an_open_does_not_fail_for_want_of_a_worker(void **)
 {
 	fake_stop(&f.fake.worker[0]);
 	assert_int_equal(open_id(5), 0);
@@ -574,7 +569,7 @@ static void an_open_does_not_fail_for_want_of_a_worker(void **state ATTR_UNUSED)
 	assert_int_equal(open_id(5), 0);
 }
 
-static void an_idle_grant_is_let_go_when_asked(void **state ATTR_UNUSED)
+static void an_idle_grant_is_let_go_when_asked(void **)
 {
 	open_id(FAKE_GRANTED);
 	fake_let_go(&f.fake.worker[0]);
@@ -586,7 +581,7 @@ static void an_idle_grant_is_let_go_when_asked(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.worker[0].released, 2);
 }
 
-static void a_grant_in_use_is_let_go_after_use(void **state ATTR_UNUSED)
+static void a_grant_in_use_is_let_go_after_use(void **)
 {
 	struct client_grant *g;
 	char byte;
@@ -605,7 +600,7 @@ static void a_grant_in_use_is_let_go_after_use(void **state ATTR_UNUSED)
 	assert_int_equal(f.fake.worker[0].released, 1);
 }
 
-static void a_lost_worker_takes_its_grants_along(void **state ATTR_UNUSED)
+static void a_lost_worker_takes_its_grants_along(void **)
 {
 	struct client_grant *g;
 	char byte;
@@ -624,8 +619,7 @@ static void a_lost_worker_takes_its_grants_along(void **state ATTR_UNUSED)
 }
 
 /* The other address is local too, so that it needs no key, but no better. */
-static void a_second_address_serves_until_the_first_does(
-	void **state ATTR_UNUSED)
+static void a_second_address_serves_until_the_first_does(void **)
 {
 	struct fake_node *n = &f.fake.worker[0];
 
@@ -665,8 +659,7 @@ static void on_one_of_many(struct client_open *open, int code)
 }
 
 /* Nobody has cancelled what waits for an address when that is given up. */
-static void an_open_goes_well_while_the_address_changes(
-	void **state ATTR_UNUSED)
+static void an_open_goes_well_while_the_address_changes(void **)
 {
 	struct fake_node *n = &f.fake.worker[0];
 	struct client_open opens[MANY] = { 0 };
@@ -685,7 +678,7 @@ static void an_open_goes_well_while_the_address_changes(
 	assert_int_equal(f.opened, 0);
 }
 
-static void closing_cancels_reads(void **state ATTR_UNUSED)
+static void closing_cancels_reads(void **)
 {
 	f.fake.worker[0].hold = true;
 	start_read(5, 0, 10);
@@ -698,7 +691,7 @@ static void closing_cancels_reads(void **state ATTR_UNUSED)
 }
 
 /* It has dropped its copy of a version that is no more in under-storage. */
-static void what_a_copy_lacks_is_read_at_home(void **state ATTR_UNUSED)
+static void what_a_copy_lacks_is_read_at_home(void **)
 {
 	struct peer_set *set = &f.fake.client->cluster.set;
 	const struct block_id block = { .file = 5 };

@@ -104,8 +104,7 @@ static void note_follower(struct host *h)
 			h->follower = m->at[i]->id;
 }
 
-static void on_done(struct cluster_call *call, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *call, int code, const void *)
 {
 	struct host *h = container_of(call, struct host, call);
 
@@ -245,7 +244,7 @@ static uint64_t id_of(const char *path)
 	return v.id;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char path[32];
 
@@ -271,12 +270,12 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_closed(void *owner ATTR_UNUSED)
+static void on_closed(void *)
 {
 	f.leases = NULL;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.leases)
 		leases_close(f.leases, true, on_closed);
@@ -295,7 +294,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void the_leader_sends_each_page_twice(void **state ATTR_UNUSED)
+static void the_leader_sends_each_page_twice(void **)
 {
 	const uint64_t before = by_leader();
 	unsigned served[MASTERS] = { 0 }, followers = 0;
@@ -309,7 +308,7 @@ static void the_leader_sends_each_page_twice(void **state ATTR_UNUSED)
 	assert_int_equal(followers, MASTERS - 1);
 }
 
-static void one_client_is_not_referred(void **state ATTR_UNUSED)
+static void one_client_is_not_referred(void **)
 {
 	const uint64_t before = by_followers();
 
@@ -341,7 +340,7 @@ static size_t look_up(struct host *h)
 	return h->n;
 }
 
-static void the_entries_after_a_lookup_are_referred(void **state ATTR_UNUSED)
+static void the_entries_after_a_lookup_are_referred(void **)
 {
 	const uint64_t before = by_leader();
 
@@ -356,7 +355,7 @@ static void the_entries_after_a_lookup_are_referred(void **state ATTR_UNUSED)
 	isolate(follower_of(last_host), false);
 }
 
-static void an_unreachable_follower_delays_one_page(void **state ATTR_UNUSED)
+static void an_unreachable_follower_delays_one_page(void **)
 {
 	uint64_t referrals;
 
@@ -381,7 +380,7 @@ static void an_unreachable_follower_delays_one_page(void **state ATTR_UNUSED)
 }
 
 /* Returning to the leader would only move the queue there. */
-static void a_busy_follower_is_waited_for(void **state ATTR_UNUSED)
+static void a_busy_follower_is_waited_for(void **)
 {
 	uint64_t before;
 
@@ -426,7 +425,7 @@ static int ask_directly(uint64_t dir)
 	return await(last_host);
 }
 
-static void a_follower_without_a_leader_refuses(void **state ATTR_UNUSED)
+static void a_follower_without_a_leader_refuses(void **)
 {
 	struct sim_master *follower;
 
@@ -451,7 +450,7 @@ static void a_follower_without_a_leader_refuses(void **state ATTR_UNUSED)
 	all_list();
 }
 
-static void a_follower_refuses_an_incomplete_directory(void **state ATTR_UNUSED)
+static void a_follower_refuses_an_incomplete_directory(void **)
 {
 	all_list();
 	all_list();
@@ -466,7 +465,7 @@ static void a_follower_refuses_an_incomplete_directory(void **state ATTR_UNUSED)
 	assert_int_equal(last_host->n, 2);
 }
 
-static void a_follower_checks_access_and_gives_tickets(void **state ATTR_UNUSED)
+static void a_follower_checks_access_and_gives_tickets(void **)
 {
 	static const schema_bytes scope = { "/team/d", 7 };
 	struct credential *credential;
@@ -508,7 +507,7 @@ static void a_follower_checks_access_and_gives_tickets(void **state ATTR_UNUSED)
 }
 
 /* A follower lags in each round, and a master is restarted in some. */
-static void no_fault_shows_a_page_from_before_a_change(void **state ATTR_UNUSED)
+static void no_fault_shows_a_page_from_before_a_change(void **)
 {
 	const uint64_t before = by_followers();
 	struct sim_master *victim;
@@ -537,12 +536,12 @@ static void no_fault_shows_a_page_from_before_a_change(void **state ATTR_UNUSED)
 	assert_true(by_followers() - before > 30 * HOSTS * FILES / 2);
 }
 
-static bool on_changed(void *owner ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+static bool on_changed(void *, uint64_t)
 {
 	return true;
 }
 
-static void on_relisted(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static void on_relisted(void *, uint64_t)
 {
 }
 
@@ -567,7 +566,7 @@ static void expect_invalidation(void)
 	assert_false(leases_is_valid(f.leases, last_host->first.id, stamp));
 }
 
-static void a_referral_has_a_lease(void **state ATTR_UNUSED)
+static void a_referral_has_a_lease(void **)
 {
 	uint64_t before;
 
@@ -580,14 +579,12 @@ static void a_referral_has_a_lease(void **state ATTR_UNUSED)
 	assert_int_equal(by_leader(), before);
 }
 
-static void on_transferred(struct journal_transfer *t ATTR_UNUSED,
-			   int code ATTR_UNUSED)
+static void on_transferred(struct journal_transfer *, int)
 {
 }
 
 /* The client reports its leases before it has the page, and so the lease. */
-static void a_page_that_outlasts_its_leader_gets_a_new_lease(
-	void **state ATTR_UNUSED)
+static void a_page_that_outlasts_its_leader_gets_a_new_lease(void **)
 {
 	struct sim_master *follower, *third = f.masters.at;
 	struct journal_transfer transfer = { 0 };

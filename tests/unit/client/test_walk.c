@@ -42,7 +42,7 @@ static void assert_listings(struct walk w, const char *expected)
 	assert_string_equal(seen + 1, expected);
 }
 
-static void the_options_choose_the_order(void **state ATTR_UNUSED)
+static void the_options_choose_the_order(void **)
 {
 	assert_listings((struct walk){ 0 }, "/() /(b) /c() /b() /a() /a/x()");
 	assert_listings((struct walk){ .in_order = true },
@@ -53,7 +53,7 @@ static void the_options_choose_the_order(void **state ATTR_UNUSED)
 			"/() /b() /a() /a/x() /(b) /c()");
 }
 
-static void a_walk_that_was_closed_early_can_be_reused(void **state ATTR_UNUSED)
+static void a_walk_that_was_closed_early_can_be_reused(void **)
 {
 	struct walk w = { .keeps_attrs = true };
 

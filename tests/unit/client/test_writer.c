@@ -189,7 +189,7 @@ static void commit_model(struct host *h)
 	assert_file_is(h->model.bytes, h->model.len);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	fake_cluster_init(&f, ++seed);
 	for (size_t i = 0; !noise[0] && i < sizeof(noise); i++)
@@ -201,7 +201,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	halt(&a);
 	halt(&b);
@@ -213,7 +213,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_short_file_is_one_call_to_one_worker(void **state ATTR_UNUSED)
+static void a_short_file_is_one_call_to_one_worker(void **)
 {
 	f.n_workers = 3;
 	open_file(&a, true);
@@ -230,7 +230,7 @@ static void a_short_file_is_one_call_to_one_worker(void **state ATTR_UNUSED)
 	assert_int_equal(fake_open_drafts(&f), 0);
 }
 
-static void sequential_writes_are_sent_in_whole_pages(void **state ATTR_UNUSED)
+static void sequential_writes_are_sent_in_whole_pages(void **)
 {
 	const struct fake_draft *d;
 	uint64_t before;
@@ -249,7 +249,7 @@ static void sequential_writes_are_sent_in_whole_pages(void **state ATTR_UNUSED)
 }
 
 /* Later writes have reused its place in the writer's memory by then. */
-static void a_late_retry_has_its_own_bytes(void **state ATTR_UNUSED)
+static void a_late_retry_has_its_own_bytes(void **)
 {
 	unsigned before;
 
@@ -262,7 +262,7 @@ static void a_late_retry_has_its_own_bytes(void **state ATTR_UNUSED)
 	assert_true(f.worker[0].writes > before);
 }
 
-static void an_empty_file_needs_no_worker(void **state ATTR_UNUSED)
+static void an_empty_file_needs_no_worker(void **)
 {
 	f.n_workers = 0;
 	open_file(&a, true);
@@ -272,8 +272,7 @@ static void an_empty_file_needs_no_worker(void **state ATTR_UNUSED)
 	assert_int_equal(f.n_commits, 1);
 }
 
-static void without_a_worker_a_commit_fails_and_can_be_made_later(
-	void **state ATTR_UNUSED)
+static void without_a_worker_a_commit_fails_and_can_be_made_later(void **)
 {
 	f.n_workers = 0;
 	open_file(&a, true);
@@ -297,8 +296,7 @@ static void lose_the_leader_without_a_worker(void)
 	assert_false(a.done);
 }
 
-static void a_commit_waits_for_a_leader_that_has_a_worker(
-	void **state ATTR_UNUSED)
+static void a_commit_waits_for_a_leader_that_has_a_worker(void **)
 {
 	lose_the_leader_without_a_worker();
 	f.n_workers = 1;
@@ -306,7 +304,7 @@ static void a_commit_waits_for_a_leader_that_has_a_worker(
 	assert_int_equal(finish(&a), 0);
 }
 
-static void that_wait_can_be_hurried(void **state ATTR_UNUSED)
+static void that_wait_can_be_hurried(void **)
 {
 	lose_the_leader_without_a_worker();
 	writer_hurry(a.writer);
@@ -315,7 +313,7 @@ static void that_wait_can_be_hurried(void **state ATTR_UNUSED)
 	assert_int_equal(a.result, -ETIMEDOUT);
 }
 
-static void limits_are_refused_at_once(void **state ATTR_UNUSED)
+static void limits_are_refused_at_once(void **)
 {
 	f.plan.quota = 100;
 	open_file(&a, true);
@@ -327,7 +325,7 @@ static void limits_are_refused_at_once(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void a_full_worker_loses_no_accepted_data(void **state ATTR_UNUSED)
+static void a_full_worker_loses_no_accepted_data(void **)
 {
 	open_file(&a, true);
 	append(&a, 8 * MIB);
@@ -342,7 +340,7 @@ static void a_full_worker_loses_no_accepted_data(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void a_short_file_goes_to_another_worker(void **state ATTR_UNUSED)
+static void a_short_file_goes_to_another_worker(void **)
 {
 	f.n_workers = 2;
 	fake_process_stop(&f.worker[0]);
@@ -352,7 +350,7 @@ static void a_short_file_goes_to_another_worker(void **state ATTR_UNUSED)
 	assert_non_null(f.worker[1].drafts);
 }
 
-static void a_worker_lost_during_a_write_is_replaced(void **state ATTR_UNUSED)
+static void a_worker_lost_during_a_write_is_replaced(void **)
 {
 	f.n_workers = 3;
 	f.plan.durable = 2;
@@ -371,7 +369,7 @@ static void on_finished(void *owner)
 	((struct host *)owner)->done = true;
 }
 
-static void exit_does_not_wait_for_a_hung_worker(void **state ATTR_UNUSED)
+static void exit_does_not_wait_for_a_hung_worker(void **)
 {
 	const uint64_t begin_ms = loop_now_ms(f.loop);
 
@@ -390,8 +388,7 @@ static void exit_does_not_wait_for_a_hung_worker(void **state ATTR_UNUSED)
 	sim_continue(f.worker[1].loop);
 }
 
-static void with_too_few_workers_the_storage_is_waited_for(
-	void **state ATTR_UNUSED)
+static void with_too_few_workers_the_storage_is_waited_for(void **)
 {
 	f.plan.durable = 2;
 	open_file(&a, true);
@@ -401,8 +398,7 @@ static void with_too_few_workers_the_storage_is_waited_for(
 	assert_int_equal(f.persists, 1);
 }
 
-static void a_storage_error_is_returned_and_the_wait_repeated(
-	void **state ATTR_UNUSED)
+static void a_storage_error_is_returned_and_the_wait_repeated(void **)
 {
 	f.plan.type = WRITE_CACHE_THROUGH;
 	f.storage_fails = EACCES;
@@ -417,8 +413,7 @@ static void a_storage_error_is_returned_and_the_wait_repeated(
 	assert_int_equal(f.n_commits, 1);
 }
 
-static void a_commit_returns_only_errors_valid_for_a_write(
-	void **state ATTR_UNUSED)
+static void a_commit_returns_only_errors_valid_for_a_write(void **)
 {
 	static const int told[][2] = {
 		{ ENODATA, EIO }, { ECANCELED, EIO }, { ESTALE, EIO },
@@ -434,7 +429,7 @@ static void a_commit_returns_only_errors_valid_for_a_write(
 	}
 }
 
-static void bytes_that_are_lost_are_never_committed(void **state ATTR_UNUSED)
+static void bytes_that_are_lost_are_never_committed(void **)
 {
 	open_file(&a, true);
 	append(&a, 8 * MIB);
@@ -446,7 +441,7 @@ static void bytes_that_are_lost_are_never_committed(void **state ATTR_UNUSED)
 	assert_int_equal(f.n_commits, 0);
 }
 
-static void edits_still_in_memory_are_resent(void **state ATTR_UNUSED)
+static void edits_still_in_memory_are_resent(void **)
 {
 	open_file(&a, true);
 	append(&a, MIB);
@@ -455,7 +450,7 @@ static void edits_still_in_memory_are_resent(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void a_commit_long_after_its_sync_syncs_again(void **state ATTR_UNUSED)
+static void a_commit_long_after_its_sync_syncs_again(void **)
 {
 	open_file(&a, true);
 	append(&a, 100);
@@ -470,8 +465,7 @@ static void a_commit_long_after_its_sync_syncs_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.n_commits, 1);
 }
 
-static void a_commit_that_the_master_has_forgotten_is_not_made_twice(
-	void **state ATTR_UNUSED)
+static void a_commit_that_the_master_has_forgotten_is_not_made_twice(void **)
 {
 	open_file(&a, true);
 	append(&a, 10);
@@ -491,7 +485,7 @@ static void a_commit_that_the_master_has_forgotten_is_not_made_twice(
 
 /* The commit is resent with a base.  If it counted as an append, readers that
  * follow the file would keep their old pages. */
-static void a_forgotten_replacement_is_no_append(void **state ATTR_UNUSED)
+static void a_forgotten_replacement_is_no_append(void **)
 {
 	open_file(&a, false);
 	append(&a, 10);
@@ -504,7 +498,7 @@ static void a_forgotten_replacement_is_no_append(void **state ATTR_UNUSED)
 	assert_false(f.flags & COMMIT_EXTENDS);
 }
 
-static void appends_of_two_hosts_follow_each_other(void **state ATTR_UNUSED)
+static void appends_of_two_hosts_follow_each_other(void **)
 {
 	open_file(&a, true);
 	put(&a, WRITER_APPEND, 0, "0");
@@ -522,8 +516,7 @@ static void appends_of_two_hosts_follow_each_other(void **state ATTR_UNUSED)
 	assert_file_is("0aabbbA", 7);
 }
 
-static void an_empty_new_file_keeps_another_hosts_commit(
-	void **state ATTR_UNUSED)
+static void an_empty_new_file_keeps_another_hosts_commit(void **)
 {
 	const struct attr attr = fake_attr(&f);
 
@@ -541,7 +534,7 @@ static void an_empty_new_file_keeps_another_hosts_commit(
 }
 
 /* The second host starts from a version that no longer exists. */
-static void two_hosts_write_different_ranges(void **state ATTR_UNUSED)
+static void two_hosts_write_different_ranges(void **)
 {
 	char byte;
 
@@ -562,7 +555,7 @@ static void two_hosts_write_different_ranges(void **state ATTR_UNUSED)
 	assert_int_equal(byte, 'a');
 }
 
-static void a_merge_that_loses_its_base_is_no_removal(void **state ATTR_UNUSED)
+static void a_merge_that_loses_its_base_is_no_removal(void **)
 {
 	open_file(&a, false);
 	open_file(&b, false);
@@ -580,7 +573,7 @@ static void a_merge_that_loses_its_base_is_no_removal(void **state ATTR_UNUSED)
 	assert_file_is("ab", 2);
 }
 
-static void a_merge_survives_rapidly_replaced_versions(void **state ATTR_UNUSED)
+static void a_merge_survives_rapidly_replaced_versions(void **)
 {
 	open_file(&a, false);
 	open_file(&b, false);
@@ -597,7 +590,7 @@ static void a_merge_survives_rapidly_replaced_versions(void **state ATTR_UNUSED)
 	assert_file_is("ab", 2);
 }
 
-static void a_removed_file_is_written_and_read_on(void **state ATTR_UNUSED)
+static void a_removed_file_is_written_and_read_on(void **)
 {
 	char text[4] = "";
 
@@ -610,8 +603,7 @@ static void a_removed_file_is_written_and_read_on(void **state ATTR_UNUSED)
 	assert_string_equal(text, "abc");
 }
 
-static void a_file_that_its_storage_has_replaced_is_not_committed(
-	void **state ATTR_UNUSED)
+static void a_file_that_its_storage_has_replaced_is_not_committed(void **)
 {
 	open_file(&a, false);
 	open_file(&b, true);
@@ -630,8 +622,7 @@ static void count_done(struct writer_op *op, ssize_t result)
 	a.result++;
 }
 
-static void writes_that_wait_keep_their_bytes_and_order(
-	void **state ATTR_UNUSED)
+static void writes_that_wait_keep_their_bytes_and_order(void **)
 {
 	static struct writer_op ops[12];
 	static uint8_t buf[MIB];
@@ -701,7 +692,7 @@ static void do_something(struct host *h)
 	assert_int_equal(writer_length(h->writer), h->model.len);
 }
 
-static void any_edits_survive_kills_and_cuts(void **state ATTR_UNUSED)
+static void any_edits_survive_kills_and_cuts(void **)
 {
 	sim_net_set(f.net, &(struct sim_net_faults){ 1, 3, 20000 });
 	f.n_workers = 3;
@@ -715,8 +706,7 @@ static void any_edits_survive_kills_and_cuts(void **state ATTR_UNUSED)
 	}
 }
 
-static void appends_of_hosts_that_are_killed_come_once_each(
-	void **state ATTR_UNUSED)
+static void appends_of_hosts_that_are_killed_come_once_each(void **)
 {
 	struct host *const hosts[] = { &a, &b }, *h;
 	unsigned seen[2] = { 0, 0 };
@@ -763,7 +753,7 @@ static void write_range(struct host *h, uint64_t offset, uint64_t mib)
 		edit(h, WRITER_WRITE, offset + i * MIB, MIB);
 }
 
-static void drafts_leave_a_stopping_worker(void **state ATTR_UNUSED)
+static void drafts_leave_a_stopping_worker(void **)
 {
 	f.n_workers = 3;
 	open_file(&a, true);
@@ -777,7 +767,7 @@ static void drafts_leave_a_stopping_worker(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void the_last_worker_keeps_its_drafts(void **state ATTR_UNUSED)
+static void the_last_worker_keeps_its_drafts(void **)
 {
 	open_file(&a, true);
 	append(&a, 8 * MIB);
@@ -786,8 +776,7 @@ static void the_last_worker_keeps_its_drafts(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void a_replica_moves_to_a_worker_that_has_just_joined(
-	void **state ATTR_UNUSED)
+static void a_replica_moves_to_a_worker_that_has_just_joined(void **)
 {
 	f.n_workers = f.plan.durable = 2;
 	open_file(&a, true);
@@ -804,7 +793,7 @@ static void a_replica_moves_to_a_worker_that_has_just_joined(
 }
 
 /* No worker could read the base of a new draft. */
-static void a_removed_file_moves_with_its_content(void **state ATTR_UNUSED)
+static void a_removed_file_moves_with_its_content(void **)
 {
 	char text[4] = "";
 
@@ -830,7 +819,7 @@ static void commit_with_other_host(void)
 	assert_true(a.merged);
 }
 
-static void a_moved_draft_can_be_merged(void **state ATTR_UNUSED)
+static void a_moved_draft_can_be_merged(void **)
 {
 	f.n_workers = 2;
 	open_file(&a, false);
@@ -842,7 +831,7 @@ static void a_moved_draft_can_be_merged(void **state ATTR_UNUSED)
 	commit_with_other_host();
 }
 
-static void scattered_edits_move_after_their_commit(void **state ATTR_UNUSED)
+static void scattered_edits_move_after_their_commit(void **)
 {
 	f.n_workers = 2;
 	open_file(&a, false);
@@ -853,7 +842,7 @@ static void scattered_edits_move_after_their_commit(void **state ATTR_UNUSED)
 	stop_for_good(&f.worker[0]);
 }
 
-static void a_slow_copy_delays_a_writer_once(void **state ATTR_UNUSED)
+static void a_slow_copy_delays_a_writer_once(void **)
 {
 	uint64_t begin_ms;
 
@@ -871,7 +860,7 @@ static void a_slow_copy_delays_a_writer_once(void **state ATTR_UNUSED)
 	assert_int_equal(f.worker[1].writes, 0);
 }
 
-static void a_failed_move_is_tried_again(void **state ATTR_UNUSED)
+static void a_failed_move_is_tried_again(void **)
 {
 	f.n_workers = 2;
 	open_file(&a, true);
@@ -887,7 +876,7 @@ static void a_failed_move_is_tried_again(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void any_edits_survive_moves_kills_and_cuts(void **state ATTR_UNUSED)
+static void any_edits_survive_moves_kills_and_cuts(void **)
 {
 	sim_net_set(f.net, &(struct sim_net_faults){ 1, 3, 20000 });
 	f.n_workers = 3;
@@ -932,20 +921,20 @@ static void writes_one_replica_within(uint64_t ms)
 	assert_int_equal(f.persists, 0);
 }
 
-static void a_replica_on_a_hung_disk_is_given_up(void **state ATTR_UNUSED)
+static void a_replica_on_a_hung_disk_is_given_up(void **)
 {
 	open_with_optional_replica();
 	f.worker[1].holds_writes = true;
 	writes_one_replica_within(32000);
 }
 
-static void on_slow_disk_done(struct timer *t ATTR_UNUSED)
+static void on_slow_disk_done(struct timer *)
 {
 	f.worker[1].holds_writes = false;
 	sim_net_cut(f.net, a.client->loop, f.worker[1].loop); /* to resend */
 }
 
-static void a_replica_on_a_slow_disk_is_awaited(void **state ATTR_UNUSED)
+static void a_replica_on_a_slow_disk_is_awaited(void **)
 {
 	struct timer slow;
 
@@ -959,7 +948,7 @@ static void a_replica_on_a_slow_disk_is_awaited(void **state ATTR_UNUSED)
 	assert_int_equal(f.sealed_on, 2);
 }
 
-static void a_hung_disk_delays_a_large_file_no_longer(void **state ATTR_UNUSED)
+static void a_hung_disk_delays_a_large_file_no_longer(void **)
 {
 	open_with_optional_replica();
 	const uint64_t begin_ms = loop_now_ms(f.loop);
@@ -969,14 +958,14 @@ static void a_hung_disk_delays_a_large_file_no_longer(void **state ATTR_UNUSED)
 	assert_in_range(loop_now_ms(f.loop) - begin_ms, 30000, 30500);
 }
 
-static void a_replica_on_a_full_disk_is_given_up(void **state ATTR_UNUSED)
+static void a_replica_on_a_full_disk_is_given_up(void **)
 {
 	open_with_optional_replica();
 	f.worker[1].refusal = -ENOSPC;
 	writes_one_replica_within(500);
 }
 
-static void a_writer_reads_past_a_hung_worker(void **state ATTR_UNUSED)
+static void a_writer_reads_past_a_hung_worker(void **)
 {
 	char got[3];
 
@@ -989,7 +978,7 @@ static void a_writer_reads_past_a_hung_worker(void **state ATTR_UNUSED)
 	sim_continue(f.worker[0].loop);
 }
 
-static void the_only_replica_leaves_a_failing_disk(void **state ATTR_UNUSED)
+static void the_only_replica_leaves_a_failing_disk(void **)
 {
 	f.n_workers = 2;
 	f.unsynced_copies = true;

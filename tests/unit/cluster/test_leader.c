@@ -34,12 +34,12 @@ static struct fixture {
 	int held;
 } f;
 
-static void hold(void *owner ATTR_UNUSED)
+static void hold(void *)
 {
 	f.held++;
 }
 
-static void release(void *owner ATTR_UNUSED)
+static void release(void *)
 {
 	f.held--;
 }
@@ -69,7 +69,7 @@ static void know_only(unsigned i)
 	cluster_init(&f.cluster, &o);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.me.role = RPC_CLIENT;
@@ -83,7 +83,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	close_cluster();
 	sim_quorum_close(&f.masters);
@@ -94,8 +94,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_answer(struct cluster_call *call, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_answer(struct cluster_call *call, int code, const void *)
 {
 	struct question *q = container_of(call, struct question, call);
 
@@ -130,7 +129,7 @@ static void answered_within(struct question *q, uint64_t ms)
 	assert_int_equal(q->code, 0);
 }
 
-static void one_address_of_any_member_will_do(void **state ATTR_UNUSED)
+static void one_address_of_any_member_will_do(void **)
 {
 	static struct question q;
 
@@ -156,8 +155,7 @@ static void one_address_of_any_member_will_do(void **state ATTR_UNUSED)
 	answered_within(&q, 40);
 }
 
-static void an_idle_client_calls_the_new_leader_at_once(
-	void **state ATTR_UNUSED)
+static void an_idle_client_calls_the_new_leader_at_once(void **)
 {
 	static struct question q;
 
@@ -171,7 +169,7 @@ static void an_idle_client_calls_the_new_leader_at_once(
 	answered_within(&q, 10);
 }
 
-static void a_call_outlives_its_leader(void **state ATTR_UNUSED)
+static void a_call_outlives_its_leader(void **)
 {
 	static struct question q[20];
 	unsigned i;
@@ -201,8 +199,7 @@ static void part_leader(bool parted)
 }
 
 /* The leader's machine dies: its connections stay open, but nothing replies. */
-static void a_silent_leader_is_left_as_soon_as_another_leads(
-	void **state ATTR_UNUSED)
+static void a_silent_leader_is_left_as_soon_as_another_leads(void **)
 {
 	static struct question q;
 	unsigned ms;
@@ -220,7 +217,7 @@ static void a_silent_leader_is_left_as_soon_as_another_leads(
 	part_leader(false);
 }
 
-static void a_slow_leader_keeps_its_calls(void **state ATTR_UNUSED)
+static void a_slow_leader_keeps_its_calls(void **)
 {
 	const struct list_request req = { .path = { "/a", 2 } };
 	const struct fake_ufs_numbers *n = fake_ufs_numbers(f.bucket);
@@ -241,7 +238,7 @@ static void a_slow_leader_keeps_its_calls(void **state ATTR_UNUSED)
 	assert_int_equal(n->lists, lists + 1 + MASTERS);
 }
 
-static void a_removed_member_is_forgotten(void **state ATTR_UNUSED)
+static void a_removed_member_is_forgotten(void **)
 {
 	static struct question q;
 

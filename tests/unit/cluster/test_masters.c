@@ -45,8 +45,7 @@ static struct fixture {
 static const char *const addresses[] = { "unix:/m0", "unix:/m1", "unix:/m2",
 					 NULL };
 
-static void serve_getattr(void *role, struct rpc_call *call,
-			  const void *request ATTR_UNUSED)
+static void serve_getattr(void *role, struct rpc_call *call, const void *)
 {
 	const struct getattr_reply reply = { 0 };
 	struct node *n = role;
@@ -142,12 +141,12 @@ static void master_stop(unsigned i)
 	n->held = n->waits = NULL;
 }
 
-static void hold(void *owner ATTR_UNUSED)
+static void hold(void *)
 {
 	f.held++;
 }
 
-static void release(void *owner ATTR_UNUSED)
+static void release(void *)
 {
 	f.held--;
 }
@@ -182,7 +181,7 @@ static void close_cluster(void)
 	cluster_close(&f.cluster);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	unsigned i;
 
@@ -201,7 +200,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	unsigned i;
 
@@ -219,8 +218,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_done(struct cluster_call *call, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *call, int code, const void *)
 {
 	assert_ptr_equal(call, &f.call);
 	f.code = code;
@@ -249,7 +247,7 @@ static void connect_to_all(void)
 	f.masters[0].calls = f.masters[1].calls = f.masters[2].calls = 0;
 }
 
-static void a_follower_is_skipped_without_backoff(void **state ATTR_UNUSED)
+static void a_follower_is_skipped_without_backoff(void **)
 {
 	connect_to_all();
 	f.masters[(f.cluster.masters.current + 2) % N_MASTERS].leads = true;
@@ -265,7 +263,7 @@ static void a_follower_is_skipped_without_backoff(void **state ATTR_UNUSED)
 			 4);
 }
 
-static void without_a_leader_calls_back_off(void **state ATTR_UNUSED)
+static void without_a_leader_calls_back_off(void **)
 {
 	ask(false);
 	sim_run(f.loop, 10000);
@@ -277,7 +275,7 @@ static void without_a_leader_calls_back_off(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-static void a_dead_master_is_skipped_without_backoff(void **state ATTR_UNUSED)
+static void a_dead_master_is_skipped_without_backoff(void **)
 {
 	connect_to_all();
 	f.masters[2].leads = true;
@@ -289,7 +287,7 @@ static void a_dead_master_is_skipped_without_backoff(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-static void a_call_without_retries_finds_the_leader(void **state ATTR_UNUSED)
+static void a_call_without_retries_finds_the_leader(void **)
 {
 	f.masters[2].leads = true;
 	ask(true);
@@ -305,7 +303,7 @@ static void a_call_without_retries_finds_the_leader(void **state ATTR_UNUSED)
 }
 
 /* The caller decides when to retry, and receives the reason for the failure. */
-static void a_call_that_is_made_once_is_not_repeated(void **state ATTR_UNUSED)
+static void a_call_that_is_made_once_is_not_repeated(void **)
 {
 	f.masters[1].leads = true;
 	master_stop(0);
@@ -320,7 +318,7 @@ static void a_call_that_is_made_once_is_not_repeated(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-static void an_attempt_timeout_also_limits_the_call(void **state ATTR_UNUSED)
+static void an_attempt_timeout_also_limits_the_call(void **)
 {
 	unsigned i;
 
@@ -339,15 +337,14 @@ static void an_attempt_timeout_also_limits_the_call(void **state ATTR_UNUSED)
 
 static struct timer at_the_limit;
 
-static void cancel_it(struct timer *t ATTR_UNUSED)
+static void cancel_it(struct timer *)
 {
 	cluster_cancel(&f.call);
 }
 
 /* The cancelled call's callback runs in a later loop iteration than its
  * timeout. */
-static void a_call_cancelled_when_its_time_is_up_ends_once(
-	void **state ATTR_UNUSED)
+static void a_call_cancelled_when_its_time_is_up_ends_once(void **)
 {
 	unsigned i;
 
@@ -364,8 +361,7 @@ static void a_call_cancelled_when_its_time_is_up_ends_once(
 static struct cluster_call second;
 static char why[sizeof(second.err.msg)];
 
-static void on_second(struct cluster_call *call, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_second(struct cluster_call *call, int code, const void *)
 {
 	f.code = code;
 	snprintf(why, sizeof(why), "%s", call->err.msg);
@@ -381,16 +377,14 @@ static void ask_worker(struct cluster_call *call, cluster_done_fn done)
 		     done);
 }
 
-static void ask_again(struct cluster_call *call, int code ATTR_UNUSED,
-		      const void *reply ATTR_UNUSED)
+static void ask_again(struct cluster_call *call, int, const void *)
 {
 	if (!f.done++)
 		ask_worker(call, ask_again);
 }
 
 /* A waiter that retries at once must not overwrite the error for the others. */
-static void all_waiters_get_the_error_of_a_failed_refresh(
-	void **state ATTR_UNUSED)
+static void all_waiters_get_the_error_of_a_failed_refresh(void **)
 {
 	ask_worker(&f.call, ask_again);
 	ask_worker(&second, on_second);
@@ -400,7 +394,7 @@ static void all_waiters_get_the_error_of_a_failed_refresh(
 	assert_string_not_equal(why, "");
 }
 
-static void a_master_that_timed_out_is_not_tried_next(void **state ATTR_UNUSED)
+static void a_master_that_timed_out_is_not_tried_next(void **)
 {
 	close_cluster();
 	open_cluster(5000, 5000);
@@ -417,7 +411,7 @@ static void a_master_that_timed_out_is_not_tried_next(void **state ATTR_UNUSED)
 	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
 }
 
-static void a_silent_master_is_left_when_another_leads(void **state ATTR_UNUSED)
+static void a_silent_master_is_left_when_another_leads(void **)
 {
 	elect(0);
 	ask(false);
@@ -434,8 +428,7 @@ static void a_silent_master_is_left_when_another_leads(void **state ATTR_UNUSED)
 	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
 }
 
-static void a_silent_master_is_waited_for_while_it_leads(
-	void **state ATTR_UNUSED)
+static void a_silent_master_is_waited_for_while_it_leads(void **)
 {
 	elect(0);
 	ask(false);
@@ -463,7 +456,7 @@ static unsigned count_pings(void)
 }
 
 /* The followers hold the queries of the search beyond its end. */
-static void a_finished_search_causes_no_pings(void **state ATTR_UNUSED)
+static void a_finished_search_causes_no_pings(void **)
 {
 	unsigned pings;
 
@@ -492,7 +485,7 @@ static unsigned count_connected_masters(void)
 	return n;
 }
 
-static void only_mountpoints_connect_to_followers(void **state ATTR_UNUSED)
+static void only_mountpoints_connect_to_followers(void **)
 {
 	const unsigned pings = count_pings();
 
@@ -518,7 +511,7 @@ static void only_mountpoints_connect_to_followers(void **state ATTR_UNUSED)
 }
 
 /* Workers send block reports only to masters whose ids they know. */
-static void a_replaced_leader_stays_a_known_member(void **state ATTR_UNUSED)
+static void a_replaced_leader_stays_a_known_member(void **)
 {
 	elect(0);
 	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
@@ -530,7 +523,7 @@ static void a_replaced_leader_stays_a_known_member(void **state ATTR_UNUSED)
 	assert_non_null(masters_member(&f.cluster.masters, 1));
 }
 
-static void a_master_that_was_down_is_soon_known_again(void **state ATTR_UNUSED)
+static void a_master_that_was_down_is_soon_known_again(void **)
 {
 	elect(0);
 	ask(false);
@@ -549,7 +542,7 @@ static void a_master_that_was_down_is_soon_known_again(void **state ATTR_UNUSED)
 
 /* The others have not noticed yet. */
 /* As when its name still resolves to the address of a deleted pod. */
-static void a_leader_is_followed_to_its_other_address(void **state ATTR_UNUSED)
+static void a_leader_is_followed_to_its_other_address(void **)
 {
 	const struct member_info members[] = {
 		{ .id = 2, .address = { "unix:/m1", 8 } },
@@ -571,7 +564,7 @@ static void a_leader_is_followed_to_its_other_address(void **state ATTR_UNUSED)
 	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
 }
 
-static void a_master_silent_from_the_start_is_left_too(void **state ATTR_UNUSED)
+static void a_master_silent_from_the_start_is_left_too(void **)
 {
 	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
 	elect(0);
@@ -586,8 +579,7 @@ static void a_master_silent_from_the_start_is_left_too(void **state ATTR_UNUSED)
 }
 
 /* The cluster was recreated at the same address, so cached ids are invalid. */
-static void a_master_of_another_cluster_is_no_reason_to_wait(
-	void **state ATTR_UNUSED)
+static void a_master_of_another_cluster_is_no_reason_to_wait(void **)
 {
 	static uint8_t joined[16];
 	unsigned i;
@@ -617,14 +609,13 @@ static void a_master_of_another_cluster_is_no_reason_to_wait(
 
 static struct cluster_call many[100];
 
-static void on_one_of_many(struct cluster_call *call ATTR_UNUSED, int code,
-			   const void *reply ATTR_UNUSED)
+static void on_one_of_many(struct cluster_call *, int code, const void *)
 {
 	f.done += !code;
 }
 
 /* However many calls wait, each master gets one query for the leader. */
-static void calls_wait_for_an_election_together(void **state ATTR_UNUSED)
+static void calls_wait_for_an_election_together(void **)
 {
 	const struct getattr_request req = { .id = 1 };
 	unsigned i;
@@ -649,7 +640,7 @@ static void calls_wait_for_an_election_together(void **state ATTR_UNUSED)
 }
 
 /* A loopback address that a remote master reports is not usable from here. */
-static void a_loopback_address_is_trusted_only_locally(void **state ATTR_UNUSED)
+static void a_loopback_address_is_trusted_only_locally(void **)
 {
 	static const uint8_t key[32] = "key";
 	static const char there[] = "there:1", here[] = "127.0.0.1:1";
@@ -679,7 +670,7 @@ static void a_loopback_address_is_trusted_only_locally(void **state ATTR_UNUSED)
 	assert_int_equal(f.cluster.masters.n, 1);
 }
 
-static void a_removed_member_may_still_reply(void **state ATTR_UNUSED)
+static void a_removed_member_may_still_reply(void **)
 {
 	static const uint8_t key[32] = "key";
 	const struct member_info both[] = {

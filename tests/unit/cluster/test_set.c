@@ -26,7 +26,7 @@ static struct fixture {
 	unsigned placed; /* calls of placement_home() */
 } f;
 
-static void on_health_changed(struct peer *p ATTR_UNUSED)
+static void on_health_changed(struct peer *)
 {
 }
 
@@ -39,7 +39,7 @@ static void learn(uint64_t epoch, uint32_t self)
 	assert_true(peer_set_learn(&f.set, &reply, self));
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	unsigned i;
 
@@ -63,14 +63,14 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	peer_set_close(&f.set);
 	sim_free(f.loop);
 	return 0;
 }
 
-static void a_unix_socket_is_used_only_on_its_host(void **state ATTR_UNUSED)
+static void a_unix_socket_is_used_only_on_its_host(void **)
 {
 	f.infos[0].host = (schema_str){ "here", 4 };
 	f.infos[1].addresses.n = 1; /* only its socket */
@@ -81,8 +81,7 @@ static void a_unix_socket_is_used_only_on_its_host(void **state ATTR_UNUSED)
 	assert_false(peer_is_local(peer_set_get(&f.set, 3)));
 }
 
-static void a_hidden_socket_is_skipped_but_its_worker_is_near(
-	void **state ATTR_UNUSED)
+static void a_hidden_socket_is_skipped_but_its_worker_is_near(void **)
 {
 	f.env.probes_sockets = true;
 	f.addresses[0] = (schema_str){ "unix:/no/such/sock", 18 };
@@ -97,7 +96,7 @@ static void a_hidden_socket_is_skipped_but_its_worker_is_near(
 	assert_int_equal(peer_set_near(&f.set), 0);
 }
 
-static void a_departed_worker_is_known_but_not_live(void **state ATTR_UNUSED)
+static void a_departed_worker_is_known_but_not_live(void **)
 {
 	learn(1, 0);
 	assert_int_equal(f.set.live.n, N);
@@ -124,8 +123,7 @@ static unsigned count_moved(void)
 	return n;
 }
 
-static void the_previous_home_is_remembered_for_a_minute(
-	void **state ATTR_UNUSED)
+static void the_previous_home_is_remembered_for_a_minute(void **)
 {
 	learn(1, 0);
 	assert_int_equal(count_moved(), 0);
@@ -138,7 +136,7 @@ static void the_previous_home_is_remembered_for_a_minute(
 	assert_int_equal(count_moved(), 0);
 }
 
-static void a_new_worker_knows_the_previous_homes(void **state ATTR_UNUSED)
+static void a_new_worker_knows_the_previous_homes(void **)
 {
 	struct block_id block = { .file = 5 };
 
@@ -148,7 +146,7 @@ static void a_new_worker_knows_the_previous_homes(void **state ATTR_UNUSED)
 		assert_int_not_equal(peer_set_home_before(&f.set, block), 3);
 }
 
-static void an_unreachable_worker_has_a_substitute(void **state ATTR_UNUSED)
+static void an_unreachable_worker_has_a_substitute(void **)
 {
 	const struct block_id block = { .file = 5 };
 	uint32_t home, said, ids[N], order[N];
@@ -184,7 +182,7 @@ static unsigned chosen(struct block_id block, uint32_t worker, unsigned times)
 	return n;
 }
 
-static void replicas_share_the_reads(void **state ATTR_UNUSED)
+static void replicas_share_the_reads(void **)
 {
 	const struct block_id block = { .file = 5 }, other = { .file = 6 };
 	uint32_t ids[N], home, a, b;
@@ -219,7 +217,7 @@ static void replicas_share_the_reads(void **state ATTR_UNUSED)
 	assert_null(peer_set_choose_replica(&f.set, block));
 }
 
-static void a_local_replica_is_preferred(void **state ATTR_UNUSED)
+static void a_local_replica_is_preferred(void **)
 {
 	const struct block_id block = { .file = 5 };
 	schema_u32_array copies;
@@ -235,7 +233,7 @@ static void a_local_replica_is_preferred(void **state ATTR_UNUSED)
 	assert_int_equal(chosen(block, local, 10), 10);
 }
 
-static void candidates_are_the_home_and_then_replicas(void **state ATTR_UNUSED)
+static void candidates_are_the_home_and_then_replicas(void **)
 {
 	const struct block_id block = { .file = 5 };
 	uint32_t order[N];
@@ -254,14 +252,13 @@ static void candidates_are_the_home_and_then_replicas(void **state ATTR_UNUSED)
 	assert_int_equal(out[0]->id, order[2]);
 }
 
-static void on_set(struct peer_set_wait *wait ATTR_UNUSED, int code,
-		   const struct err *err ATTR_UNUSED)
+static void on_set(struct peer_set_wait *, int code, const struct err *)
 {
 	f.waited++;
 	f.code = code;
 }
 
-static void each_wait_for_a_set_has_its_own_timeout(void **state ATTR_UNUSED)
+static void each_wait_for_a_set_has_its_own_timeout(void **)
 {
 	struct peer_set_wait short_wait = { .done = on_set };
 	struct peer_set_wait long_wait = { .done = on_set };
@@ -297,7 +294,7 @@ uint32_t __wrap_placement_home(const struct worker_set *set,
 	return __real_placement_home(set, block);
 }
 
-static void a_home_is_computed_once_for_each_set(void **state ATTR_UNUSED)
+static void a_home_is_computed_once_for_each_set(void **)
 {
 	struct block_id block = { .file = 5 };
 	uint32_t home;
@@ -319,7 +316,7 @@ static void a_home_is_computed_once_for_each_set(void **state ATTR_UNUSED)
 	assert_int_equal(peer_set_lasting_home(&f.set, block), home);
 }
 
-static void a_delta_applies_only_to_its_own_base(void **state ATTR_UNUSED)
+static void a_delta_applies_only_to_its_own_base(void **)
 {
 	struct workers_request req = { .epoch = 1, .deltas = true };
 	struct workers_reply reply;

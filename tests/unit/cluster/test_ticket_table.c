@@ -12,7 +12,7 @@ static void add(struct ticket_table *t, uint64_t id, uint32_t keep_until_s)
 			 keep_until_s);
 }
 
-static void a_ticket_is_found_by_id_and_right(void **state ATTR_UNUSED)
+static void a_ticket_is_found_by_id_and_right(void **)
 {
 	struct ticket_table *t = ticket_table_new();
 
@@ -28,7 +28,7 @@ static void a_ticket_is_found_by_id_and_right(void **state ATTR_UNUSED)
 	ticket_table_put(t);
 }
 
-static void a_listing_does_not_evict_open_files(void **state ATTR_UNUSED)
+static void a_listing_does_not_evict_open_files(void **)
 {
 	struct ticket_table *t = ticket_table_new();
 	uint64_t id, kept = 0;

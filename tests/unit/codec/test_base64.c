@@ -19,7 +19,7 @@ static void is_written_as(const char *bytes, bool url, const char *want)
 	text_close(&t);
 }
 
-static void both_alphabets_are_written_and_read(void **state ATTR_UNUSED)
+static void both_alphabets_are_written_and_read(void **)
 {
 	is_written_as("", false, "");
 	is_written_as("f", false, "Zg==");
@@ -29,7 +29,7 @@ static void both_alphabets_are_written_and_read(void **state ATTR_UNUSED)
 	is_written_as("\xfb\xff\xfe\xff", true, "-__-_w");
 }
 
-static void invalid_base64_is_rejected(void **state ATTR_UNUSED)
+static void invalid_base64_is_rejected(void **)
 {
 	static const char *const wrong[] = { "Z",    "Zm9vY", "Zg===",
 					     "Z=g=", "Zm 9",  "Zm9\xff" };

@@ -19,13 +19,13 @@ static const struct s3_scope scope = {
 static struct s3_signer *s;
 static struct text out;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	s = s3_signer_new();
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	s3_signer_free(s);
 	text_close(&out);
@@ -61,7 +61,7 @@ static const char *sign(const struct s3_scope *sc, const char *date,
 	"SignedHeaders=host;x-amz-content-sha256;x-amz-date, " \
 	"Signature=" signature
 
-static void amazons_examples_come_out(void **state ATTR_UNUSED)
+static void amazons_examples_come_out(void **)
 {
 	assert_string_equal(sign(&scope, DATE, "lifecycle"),
 			    SIGNED("fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0"
@@ -71,7 +71,7 @@ static void amazons_examples_come_out(void **state ATTR_UNUSED)
 				   "db6670ed5711ef69dc6f7"));
 }
 
-static void the_kept_key_is_not_used_for_another(void **state ATTR_UNUSED)
+static void the_kept_key_is_not_used_for_another(void **)
 {
 	struct s3_scope other = scope;
 	char first[300], changed[300];
@@ -88,7 +88,7 @@ static void the_kept_key_is_not_used_for_another(void **state ATTR_UNUSED)
 	assert_string_equal(sign(&scope, DATE, ""), first);
 }
 
-static void dates_are_in_universal_time(void **state ATTR_UNUSED)
+static void dates_are_in_universal_time(void **)
 {
 	char date[S3_DATE_LEN + 1];
 

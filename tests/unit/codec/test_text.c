@@ -4,7 +4,7 @@
 
 #include "codec/text.h"
 
-static void pieces_are_put_behind_each_other(void **state ATTR_UNUSED)
+static void pieces_are_put_behind_each_other(void **)
 {
 	struct text t = { 0 };
 	char long_one[1000];
@@ -27,7 +27,7 @@ static void pieces_are_put_behind_each_other(void **state ATTR_UNUSED)
 	assert_null(t.at);
 }
 
-static void encoding_leaves_what_signatures_leave(void **state ATTR_UNUSED)
+static void encoding_leaves_what_signatures_leave(void **)
 {
 	static const char all[] = "aZ09-._~ /+%&=*'()\x7f\xc3\xa4";
 	struct text t = { 0 };
@@ -41,7 +41,7 @@ static void encoding_leaves_what_signatures_leave(void **state ATTR_UNUSED)
 	text_close(&t);
 }
 
-static void decoding_undoes_it(void **state ATTR_UNUSED)
+static void decoding_undoes_it(void **)
 {
 	char bytes[256], copy[256];
 	struct text t = { 0 };
@@ -55,7 +55,7 @@ static void decoding_undoes_it(void **state ATTR_UNUSED)
 	text_close(&t);
 }
 
-static void what_is_no_escape_stays(void **state ATTR_UNUSED)
+static void what_is_no_escape_stays(void **)
 {
 	char s[] = "%+%4%zz%2b%c3%A4+%";
 

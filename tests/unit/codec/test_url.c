@@ -6,14 +6,14 @@
 
 #include "codec/url.h"
 
-static void the_path_follows_the_port(void **state ATTR_UNUSED)
+static void the_path_follows_the_port(void **)
 {
 	assert_string_equal(url_path("http://h:1/a?b"), "/a?b");
 	assert_string_equal(url_path("http://h?a/b"), "?a/b");
 	assert_string_equal(url_path("/a/http://h/b"), "/a/http://h/b");
 }
 
-static void an_origin_is_scheme_host_and_port(void **state ATTR_UNUSED)
+static void an_origin_is_scheme_host_and_port(void **)
 {
 	assert_true(url_same_origin("http://h/a", "HTTP://H:80/b"));
 	assert_true(url_same_origin("https://h:443", "https://h?x"));
@@ -24,7 +24,7 @@ static void an_origin_is_scheme_host_and_port(void **state ATTR_UNUSED)
 	assert_false(url_same_origin("/a", "/a"));
 }
 
-static void only_tls_and_this_machine_are_private(void **state ATTR_UNUSED)
+static void only_tls_and_this_machine_are_private(void **)
 {
 	assert_true(url_is_private("http://[::1]:1/"));
 	assert_true(url_is_private("http://a.localhost"));

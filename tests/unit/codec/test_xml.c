@@ -17,7 +17,7 @@ static void note(void *owner, const struct xml_element *e)
 	text_addf(owner, "%s[%s]=%s;", e->path, id ? id : "-", e->text);
 }
 
-static void elements_are_reported_at_their_end(void **state ATTR_UNUSED)
+static void elements_are_reported_at_their_end(void **)
 {
 	static const char doc[] = "<D:a x='' id='1'> <b> x&amp;y </b>\n"
 				  "<c id='2'/> </D:a>";
@@ -31,7 +31,7 @@ static void elements_are_reported_at_their_end(void **state ATTR_UNUSED)
 
 #define EIGHT "<a><a><a><a><a><a><a><a>"
 
-static void bad_documents_are_refused(void **state ATTR_UNUSED)
+static void bad_documents_are_refused(void **)
 {
 	static const char *const table[][2] = {
 		{ "", "line 1" },

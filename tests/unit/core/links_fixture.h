@@ -320,7 +320,7 @@ static inline void begin(unsigned seed, bool flat)
 	make("e", S_IFDIR | 0755);
 }
 
-static inline int setup(void **state ATTR_UNUSED)
+static inline int setup(void **)
 {
 	begin(1, true);
 	make("a", S_IFREG | 0644);
@@ -328,7 +328,7 @@ static inline int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static inline int teardown(void **state ATTR_UNUSED)
+static inline int teardown(void **)
 {
 	if (running)
 		print_message("# SEED=%u\n", running);

@@ -20,7 +20,7 @@ static void open_next(const char *name, uint64_t length)
 	access_pattern_init(&pattern, &history, name, length, 256 * MIB);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	srand(1);
 	history = (struct access_history){ 0 };
@@ -28,7 +28,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	access_pattern_close(&pattern);
 	return 0;
@@ -55,7 +55,7 @@ static struct access_advice record(uint64_t at_mib, uint64_t mib)
 	return first;
 }
 
-static void interleaved_readers_each_get_their_kind(void **state ATTR_UNUSED)
+static void interleaved_readers_each_get_their_kind(void **)
 {
 	struct access_advice a[4];
 	uint64_t member = 3 * GIB + KIB;
@@ -74,7 +74,7 @@ static void interleaved_readers_each_get_their_kind(void **state ATTR_UNUSED)
 	}
 }
 
-static void reordered_reads_form_one_run(void **state ATTR_UNUSED)
+static void reordered_reads_form_one_run(void **)
 {
 	struct access_advice a;
 
@@ -85,13 +85,13 @@ static void reordered_reads_form_one_run(void **state ATTR_UNUSED)
 	assert_int_equal(a.edge, 164 * MIB);
 }
 
-static void wide_gaps_are_not_fetched(void **state ATTR_UNUSED)
+static void wide_gaps_are_not_fetched(void **)
 {
 	for (uint64_t i = 0; i < 100; i++)
 		assert_int_equal(note(i * 3 * MIB, 64 * KIB).ahead, 0);
 }
 
-static void dense_random_reads_stay_random(void **state ATTR_UNUSED)
+static void dense_random_reads_stay_random(void **)
 {
 	uint64_t ahead = 0;
 
@@ -101,7 +101,7 @@ static void dense_random_reads_stay_random(void **state ATTR_UNUSED)
 	assert_in_range(ahead, 0, 32 * KIB * 10000 / 20);
 }
 
-static void incomplete_records_are_no_precedent(void **state ATTR_UNUSED)
+static void incomplete_records_are_no_precedent(void **)
 {
 	struct access_advice a;
 
@@ -116,7 +116,7 @@ static void incomplete_records_are_no_precedent(void **state ATTR_UNUSED)
 			}
 }
 
-static void record_lengths_are_learned_and_unlearned(void **state ATTR_UNUSED)
+static void record_lengths_are_learned_and_unlearned(void **)
 {
 	assert_int_equal(record(900, 7).ahead, 0);
 	for (uint64_t i = 8; i > 0; i--) {
@@ -133,8 +133,7 @@ static void record_lengths_are_learned_and_unlearned(void **state ATTR_UNUSED)
 	assert_int_equal(record(700, 2).ahead, MIB);
 }
 
-static void shards_are_streamed_while_their_siblings_are(
-	void **state ATTR_UNUSED)
+static void shards_are_streamed_while_their_siblings_are(void **)
 {
 	assert_int_equal(record(0, 20).ahead, 3 * MIB);
 	open_next("second", 50 * MIB);
@@ -158,7 +157,7 @@ static uint64_t copy_pieces(uint64_t piece, uint64_t page, uint64_t to)
 	return ahead;
 }
 
-static void copies_from_a_mapping_are_a_stream(void **state ATTR_UNUSED)
+static void copies_from_a_mapping_are_a_stream(void **)
 {
 	for (uint64_t page = 64 * KIB; page <= 256 * KIB; page *= 2)
 		for (uint64_t piece = 3 * page; piece <= 2 * MIB; piece += page)
@@ -173,7 +172,7 @@ static void copies_from_a_mapping_are_a_stream(void **state ATTR_UNUSED)
 			}
 }
 
-static void an_old_random_read_is_no_page_fault(void **state ATTR_UNUSED)
+static void an_old_random_read_is_no_page_fault(void **)
 {
 	const uint64_t page = 128 * KIB, run = note(0, page).run;
 
@@ -183,8 +182,7 @@ static void an_old_random_read_is_no_page_fault(void **state ATTR_UNUSED)
 	assert_int_equal(note(100 * MIB, page).run, run);
 }
 
-static void footers_and_near_records_keep_the_prediction(
-	void **state ATTR_UNUSED)
+static void footers_and_near_records_keep_the_prediction(void **)
 {
 	open_next("data.parquet", 16 * MIB);
 	note(16 * MIB - 4 * KIB, 4 * KIB);
@@ -195,7 +193,7 @@ static void footers_and_near_records_keep_the_prediction(
 	}
 }
 
-static void a_loss_limits_read_ahead(void **state ATTR_UNUSED)
+static void a_loss_limits_read_ahead(void **)
 {
 	access_pattern_note_loss(&pattern, record(0, 20).run);
 	record(20, 15);
@@ -216,7 +214,7 @@ static bool load_shard(unsigned tensors)
 }
 
 /* A stage of a pipeline needs one shard, and a few tensors of the next. */
-static void each_shard_needs_several_tensors(void **state ATTR_UNUSED)
+static void each_shard_needs_several_tensors(void **)
 {
 	for (unsigned tensors = 0; tensors <= 5; tensors++) {
 		assert_true(load_shard(32));
@@ -224,7 +222,7 @@ static void each_shard_needs_several_tensors(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_first_tensor_predicts_only_its_length(void **state ATTR_UNUSED)
+static void a_first_tensor_predicts_only_its_length(void **)
 {
 	for (uint64_t mib = 4; mib <= 96; mib++) {
 		history = (struct access_history){ 0 };
@@ -236,7 +234,7 @@ static void a_first_tensor_predicts_only_its_length(void **state ATTR_UNUSED)
 	}
 }
 
-static void advice_stays_within_the_file(void **state ATTR_UNUSED)
+static void advice_stays_within_the_file(void **)
 {
 	uint64_t length, at = 0, len;
 	struct access_advice a;

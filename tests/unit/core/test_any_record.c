@@ -161,7 +161,7 @@ static void apply_any(bool writes)
 	namespace_apply(t.ns, r, &t.res);
 }
 
-static void no_record_damages_the_tree(void **state ATTR_UNUSED)
+static void no_record_damages_the_tree(void **)
 {
 	const char *many = getenv("SEEDS");
 	const unsigned seeds = many ? (unsigned)strtoul(many, NULL, 10) : 40;
@@ -185,7 +185,7 @@ static void no_record_damages_the_tree(void **state ATTR_UNUSED)
 	}
 }
 
-static void no_record_persists_a_scratch_entry(void **state ATTR_UNUSED)
+static void no_record_persists_a_scratch_entry(void **)
 {
 	struct backlog_view b;
 
@@ -212,7 +212,7 @@ static void no_record_persists_a_scratch_entry(void **state ATTR_UNUSED)
 
 /* The expected checksum comes from the release before write support, on a
  * little-endian machine.  The images include the results of the commands. */
-static void older_records_give_the_same_image(void **state ATTR_UNUSED)
+static void older_records_give_the_same_image(void **)
 {
 	uint64_t sum = 0;
 

@@ -11,7 +11,7 @@ static struct {
 	struct arena_zones zones;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&f, 0, sizeof(f));
 	f.arena.base = calloc(1, 256 << 20);
@@ -22,13 +22,13 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	free(f.arena.base);
 	return 0;
 }
 
-static void classes_are_tight(void **state ATTR_UNUSED)
+static void classes_are_tight(void **)
 {
 	size_t size;
 
@@ -46,7 +46,7 @@ static void classes_are_tight(void **state ATTR_UNUSED)
 	}
 }
 
-static void what_is_freed_is_used_again_and_zeroed(void **state ATTR_UNUSED)
+static void what_is_freed_is_used_again_and_zeroed(void **)
 {
 	uint32_t a = arena_alloc(&f.arena, 100), b;
 	uint64_t used;
@@ -62,7 +62,7 @@ static void what_is_freed_is_used_again_and_zeroed(void **state ATTR_UNUSED)
 	assert_int_not_equal(arena_alloc(&f.arena, 97), b);
 }
 
-static void pieces_never_overlap(void **state ATTR_UNUSED)
+static void pieces_never_overlap(void **)
 {
 	struct {
 		uint32_t ref;
@@ -94,7 +94,7 @@ static void pieces_never_overlap(void **state ATTR_UNUSED)
 }
 
 /* Zones take turns, so their extents alternate in the image. */
-static void pieces_of_several_zones_never_overlap(void **state ATTR_UNUSED)
+static void pieces_of_several_zones_never_overlap(void **)
 {
 	enum { N = 200, ZONES = 3 };
 	static unsigned char want[3 << 20];

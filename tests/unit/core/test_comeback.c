@@ -192,7 +192,7 @@ static void the_entries_of_a_tree_come_back_private(void **state)
 		}
 }
 
-static void a_listing_passes_the_bound_down(void **state ATTR_UNUSED)
+static void a_listing_passes_the_bound_down(void **)
 {
 	play_tree(0, REFUSED);
 	find("/m/top/sub/");
@@ -202,7 +202,7 @@ static void a_listing_passes_the_bound_down(void **state ATTR_UNUSED)
 	assert_back_private("/m/out/f");
 }
 
-static void a_moved_directory_keeps_its_bound(void **state ATTR_UNUSED)
+static void a_moved_directory_keeps_its_bound(void **)
 {
 	play_tree(0, REFUSED);
 	find("/m/top/sub/");
@@ -211,7 +211,7 @@ static void a_moved_directory_keeps_its_bound(void **state ATTR_UNUSED)
 	assert_back_private("/m/out/f");
 }
 
-static void later_objects_follow_the_mount_again(void **state ATTR_UNUSED)
+static void later_objects_follow_the_mount_again(void **)
 {
 	play_tree(0, REFUSED);
 	find("/m/top/sub/f");
@@ -224,7 +224,7 @@ static void later_objects_follow_the_mount_again(void **state ATTR_UNUSED)
 	assert_back_private("/m/top/sub/f");
 }
 
-static void a_public_tree_comes_back_public(void **state ATTR_UNUSED)
+static void a_public_tree_comes_back_public(void **)
 {
 	store_private("/m/beside");
 	find("/m/other/f");
@@ -237,7 +237,7 @@ static void a_public_tree_comes_back_public(void **state ATTR_UNUSED)
 	assert_true(may_read("/m/other/f", 9, 9));
 }
 
-static void a_job_keeps_its_own_files(void **state ATTR_UNUSED)
+static void a_job_keeps_its_own_files(void **)
 {
 	remount_for(OWNER);
 	store_private("/m/top/f");
@@ -249,7 +249,7 @@ static void a_job_keeps_its_own_files(void **state ATTR_UNUSED)
 	mount_uid = 0;
 }
 
-static void a_chmod_after_the_rename_counts(void **state ATTR_UNUSED)
+static void a_chmod_after_the_rename_counts(void **)
 {
 	find("/m/top/f");
 	find("/m/g");
@@ -265,7 +265,7 @@ static void a_chmod_after_the_rename_counts(void **state ATTR_UNUSED)
 }
 
 /* Nothing has recorded what was below the directory. */
-static void a_tree_of_an_older_format_is_closed(void **state ATTR_UNUSED)
+static void a_tree_of_an_older_format_is_closed(void **)
 {
 	tree_finalize(&t, FORMAT_0_9);
 	store_private("/m/top/f");
@@ -277,7 +277,7 @@ static void a_tree_of_an_older_format_is_closed(void **state ATTR_UNUSED)
 }
 
 /* The owner of a directory need not own its entries. */
-static void an_older_tree_does_not_go_to_its_owner(void **state ATTR_UNUSED)
+static void an_older_tree_does_not_go_to_its_owner(void **)
 {
 	tree_finalize(&t, FORMAT_0_9);
 	remount_for(50);
@@ -292,7 +292,7 @@ static void an_older_tree_does_not_go_to_its_owner(void **state ATTR_UNUSED)
 
 /* ---- single files ---- */
 
-static void a_long_path_comes_back_private(void **state ATTR_UNUSED)
+static void a_long_path_comes_back_private(void **)
 {
 	char path[PATH_SIZE] = "/m";
 	size_t len = strlen(path);
@@ -313,7 +313,7 @@ static void a_long_path_comes_back_private(void **state ATTR_UNUSED)
 	assert_back_private(path);
 }
 
-static void a_new_directory_does_not_expose_a_file(void **state ATTR_UNUSED)
+static void a_new_directory_does_not_expose_a_file(void **)
 {
 	find("/m/top/f");
 	list_whole("/m/top");
@@ -328,7 +328,7 @@ static void a_new_directory_does_not_expose_a_file(void **state ATTR_UNUSED)
 	assert_back_private("/m/top/f");
 }
 
-static void a_later_rename_takes_the_permissions_along(void **state ATTR_UNUSED)
+static void a_later_rename_takes_the_permissions_along(void **)
 {
 	store_private("/m/top/f");
 	remove_entry("/m/top/f", REMOVE_FILE, 0);
@@ -378,7 +378,7 @@ static void a_failed_rename_does_not_open_its_target(void **state)
 	}
 }
 
-static void a_lost_file_does_not_open_its_target(void **state ATTR_UNUSED)
+static void a_lost_file_does_not_open_its_target(void **)
 {
 	store_private("/m/f");
 	write_public("/m/tmp");
@@ -388,7 +388,7 @@ static void a_lost_file_does_not_open_its_target(void **state ATTR_UNUSED)
 	assert_back_private("/m/f");
 }
 
-static void a_stored_file_ends_those_of_its_target(void **state ATTR_UNUSED)
+static void a_stored_file_ends_those_of_its_target(void **)
 {
 	store_private("/m/f");
 	write_public("/m/tmp");
@@ -398,7 +398,7 @@ static void a_stored_file_ends_those_of_its_target(void **state ATTR_UNUSED)
 	assert_true(may_read("/m/f", 9, 9));
 }
 
-static void that_also_holds_in_a_renamed_directory(void **state ATTR_UNUSED)
+static void that_also_holds_in_a_renamed_directory(void **)
 {
 	store_private("/m/top/f");
 	write_public("/m/tmp");
@@ -410,8 +410,7 @@ static void that_also_holds_in_a_renamed_directory(void **state ATTR_UNUSED)
 	assert_true(may_read("/m/new/f", 9, 9));
 }
 
-static void a_first_rename_does_not_open_a_second_target(
-	void **state ATTR_UNUSED)
+static void a_first_rename_does_not_open_a_second_target(void **)
 {
 	store_private("/m/f");
 	write_public("/m/tmp");
@@ -424,7 +423,7 @@ static void a_first_rename_does_not_open_a_second_target(
 	assert_back_private("/m/f");
 }
 
-static void a_spared_object_stays_private(void **state ATTR_UNUSED)
+static void a_spared_object_stays_private(void **)
 {
 	store_private("/m/top/f");
 	remove_entry("/m/top", REMOVE_ALL, 0);
@@ -440,7 +439,7 @@ static void a_spared_object_stays_private(void **state ATTR_UNUSED)
 	assert_back_private("/m/top/f");
 }
 
-static void a_conflict_name_stays_private(void **state ATTR_UNUSED)
+static void a_conflict_name_stays_private(void **)
 {
 	const schema_bytes name = bytes("f"), aside = bytes("f.conflict-1");
 
@@ -453,7 +452,7 @@ static void a_conflict_name_stays_private(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/new/f.conflict-1").uid, OWNER);
 }
 
-static void a_file_outlives_a_directory_of_its_name(void **state ATTR_UNUSED)
+static void a_file_outlives_a_directory_of_its_name(void **)
 {
 	store_private("/m/f");
 	find("/m/f/");

@@ -350,7 +350,7 @@ static void run_alone(unsigned seed)
 	tree_close(&t);
 }
 
-static void our_own_operations_never_cause_a_conflict(void **state ATTR_UNUSED)
+static void our_own_operations_never_cause_a_conflict(void **)
 {
 	/* These replace files whose earlier operations are still in
 	 * progress. */
@@ -362,7 +362,7 @@ static void our_own_operations_never_cause_a_conflict(void **state ATTR_UNUSED)
 		run_alone(rare[i]);
 }
 
-static void conditional_writes_never_replace_theirs(void **state ATTR_UNUSED)
+static void conditional_writes_never_replace_theirs(void **)
 {
 	memset(outcomes, 0, sizeof(outcomes));
 	for (unsigned seed = 0; seed < SEEDS; seed++) {
@@ -372,7 +372,7 @@ static void conditional_writes_never_replace_theirs(void **state ATTR_UNUSED)
 	assert_true(outcomes[CONFLICT_SET_ASIDE] && outcomes[CONFLICT_DROP]);
 }
 
-static void every_conflict_leaves_a_sound_tree(void **state ATTR_UNUSED)
+static void every_conflict_leaves_a_sound_tree(void **)
 {
 	memset(outcomes, 0, sizeof(outcomes));
 	for (unsigned seed = 0; seed < SEEDS; seed++) {
@@ -439,7 +439,7 @@ static void replace_thrice(unsigned begun)
 		continue;
 }
 
-static void replacing_faster_than_the_storage(void **state ATTR_UNUSED)
+static void replacing_faster_than_the_storage(void **)
 {
 	for (unsigned begun = 0; begun < 8; begun++) {
 		replace_thrice(begun);
@@ -450,7 +450,7 @@ static void replacing_faster_than_the_storage(void **state ATTR_UNUSED)
 }
 
 /* The last file to be replaced is moved into place after another file's put. */
-static void replacing_a_file_that_is_being_moved(void **state ATTR_UNUSED)
+static void replacing_a_file_that_is_being_moved(void **)
 {
 	const struct path_at at = start_with_a_put();
 	const struct path_at moved = { at.dir, bytes("moved") };
@@ -477,7 +477,7 @@ static void replacing_a_file_that_is_being_moved(void **state ATTR_UNUSED)
 }
 
 /* The other writer writes before or after the upload of the replaced file. */
-static void a_foreign_file_of_the_same_length_is_kept(void **state ATTR_UNUSED)
+static void a_foreign_file_of_the_same_length_is_kept(void **)
 {
 	for (unsigned before = 0; before < 2; before++) {
 		const struct path_at at = start_with_a_put();
@@ -545,7 +545,7 @@ static void expect_no_conflict(void)
 	tree_close(&t);
 }
 
-static void a_chmod_or_move_does_not_adopt_theirs(void **state ATTR_UNUSED)
+static void a_chmod_or_move_does_not_adopt_theirs(void **)
 {
 	for (unsigned moves = 0; moves < 2; moves++) {
 		const struct path_at at = start_with_a_put();
@@ -564,7 +564,7 @@ static void a_chmod_or_move_does_not_adopt_theirs(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_repeated_chmod_causes_no_conflict(void **state ATTR_UNUSED)
+static void a_repeated_chmod_causes_no_conflict(void **)
 {
 	for (unsigned replaced = 0; replaced < 2; replaced++) {
 		const struct path_at at = start_with_a_put();
@@ -586,7 +586,7 @@ static void a_repeated_chmod_causes_no_conflict(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_replaced_chmod_does_not_adopt_theirs(void **state ATTR_UNUSED)
+static void a_replaced_chmod_does_not_adopt_theirs(void **)
 {
 	for (unsigned begun = 0; begun < 2; begun++) {
 		const struct path_at at = start_with_a_put();
@@ -604,8 +604,7 @@ static void a_replaced_chmod_does_not_adopt_theirs(void **state ATTR_UNUSED)
 	}
 }
 
-static void an_abandoned_put_does_not_adopt_a_foreign_file(
-	void **state ATTR_UNUSED)
+static void an_abandoned_put_does_not_adopt_a_foreign_file(void **)
 {
 	for (unsigned begun = 0; begun < 2; begun++) {
 		const struct path_at at = start_with_a_put();
@@ -622,8 +621,7 @@ static void an_abandoned_put_does_not_adopt_a_foreign_file(
 	}
 }
 
-static void a_put_without_an_answer_is_known_by_its_time(
-	void **state ATTR_UNUSED)
+static void a_put_without_an_answer_is_known_by_its_time(void **)
 {
 	const struct path_at at = start_with_a_put();
 	const uint64_t length = m.contents;
@@ -640,7 +638,7 @@ static void a_put_without_an_answer_is_known_by_its_time(
 
 /* Bit 0: another writer has the name.  Bit 1: the put to the source is still in
  * progress.  Bit 2: the file is replaced twice. */
-static void a_replaced_move_keeps_its_condition(void **state ATTR_UNUSED)
+static void a_replaced_move_keeps_its_condition(void **)
 {
 	for (unsigned how = 0; how < 8; how++) {
 		const struct path_at at = start_with_a_put();

@@ -16,7 +16,7 @@ static struct tree t;
 
 /* Mounts at 1 s.  At 5 s, adds a directory without a time, as in an object
  * store. */
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	tree_mount(&t, "/m", "s3://x", 0);
@@ -25,7 +25,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -86,7 +86,7 @@ static const struct what files[] = {
 	{ "c", "1", 2000 * MS, 0 },
 };
 
-static void the_time_starts_as_when_it_was_first_seen(void **state ATTR_UNUSED)
+static void the_time_starts_as_when_it_was_first_seen(void **)
 {
 	assert_int_equal(time_ms("/m/d"), 5000);
 	t.now_ms = 9000;
@@ -97,7 +97,7 @@ static void the_time_starts_as_when_it_was_first_seen(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/"), 1000);
 }
 
-static void a_listing_sets_the_time_of_the_newest_file(void **state ATTR_UNUSED)
+static void a_listing_sets_the_time_of_the_newest_file(void **)
 {
 	list("/m/d", files, 3);
 	assert_int_equal(time_ms("/m/d"), 4000);
@@ -109,7 +109,7 @@ static void a_listing_sets_the_time_of_the_newest_file(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m"), 1000); /* there is no file in it */
 }
 
-static void the_time_advances_when_the_listing_changes(void **state ATTR_UNUSED)
+static void the_time_advances_when_the_listing_changes(void **)
 {
 	const struct what newer = { "a", "2", 4000 * MS, 0 };
 	const struct what another = { "z", "1", 4000 * MS, 0 };
@@ -139,7 +139,7 @@ static void the_time_advances_when_the_listing_changes(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m"), 20000);
 }
 
-static void a_file_system_reports_the_time_itself(void **state ATTR_UNUSED)
+static void a_file_system_reports_the_time_itself(void **)
 {
 	struct what dir = { "d", "", 7 * MS, S_IFDIR | 0755 };
 
@@ -154,7 +154,7 @@ static void a_file_system_reports_the_time_itself(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m/d"), 8500);
 }
 
-static void times_before_1970_are_older(void **state ATTR_UNUSED)
+static void times_before_1970_are_older(void **)
 {
 	const struct what old[] = {
 		{ "a", "1", -(1000 * MS), 0 },
@@ -168,7 +168,7 @@ static void times_before_1970_are_older(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m/d"), 9000);
 }
 
-static void mounting_updates_the_time_of_the_parent(void **state ATTR_UNUSED)
+static void mounting_updates_the_time_of_the_parent(void **)
 {
 	t.now_ms = 30000;
 	tree_mount(&t, "/n", "s3://y", 0);
@@ -183,7 +183,7 @@ static uint32_t pending(const char *path)
 	return dir_time_pending(t.ns, (uint32_t)tree_id(&t, path));
 }
 
-static void a_time_is_inherited_only_after_finalizing(void **state ATTR_UNUSED)
+static void a_time_is_inherited_only_after_finalizing(void **)
 {
 	assert_int_equal(pending("/m/d"), ATTR_TIME_UNLISTED);
 	tree_learn(&t, "/m/d", true, true, 0, "e/", "f/");
@@ -197,7 +197,7 @@ static void a_time_is_inherited_only_after_finalizing(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m/d"), 4000);
 }
 
-static void the_first_subdirectory_passes_its_time_up(void **state ATTR_UNUSED)
+static void the_first_subdirectory_passes_its_time_up(void **)
 {
 	tree_learn(&t, "/m/d", true, true, 0, "e/", "f/");
 	tree_learn(&t, "/m/d/e", true, true, 0, "g/");
@@ -210,7 +210,7 @@ static void the_first_subdirectory_passes_its_time_up(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m"), 1000);
 }
 
-static void a_new_file_gives_its_own_time(void **state ATTR_UNUSED)
+static void a_new_file_gives_its_own_time(void **)
 {
 	const struct what later = { "z", "1", 4500 * MS, 0 };
 
@@ -234,19 +234,19 @@ static uint64_t time_of_many_files_ms(void)
 	return time_ms("/m/d");
 }
 
-static void only_the_first_entries_count(void **state ATTR_UNUSED)
+static void only_the_first_entries_count(void **)
 {
 	assert_int_equal(time_of_many_files_ms(), 10);
 }
 
-static void format_9_counts_a_page_of_entries(void **state ATTR_UNUSED)
+static void format_9_counts_a_page_of_entries(void **)
 {
 	tree_finalize(&t, FORMAT_0_6);
 	assert_int_equal(time_of_many_files_ms(), 900);
 }
 
 /* By their keys, "a-1" precedes the directory "a", and "a0" follows it. */
-static void files_count_up_to_the_first_subdirectory(void **state ATTR_UNUSED)
+static void files_count_up_to_the_first_subdirectory(void **)
 {
 	const struct what mixed[] = {
 		{ "a", "", 0, S_IFDIR | 0755 },
@@ -268,7 +268,7 @@ static void sample(const char *dir, uint64_t ms)
 	tree_apply(&t, &r, 0);
 }
 
-static void a_sample_gives_the_time_and_passes_it_up(void **state ATTR_UNUSED)
+static void a_sample_gives_the_time_and_passes_it_up(void **)
 {
 	tree_learn(&t, "/m/d", true, true, 0, "e/", "e-1/");
 	sample("/m/d/e", 2000);
@@ -280,7 +280,7 @@ static void a_sample_gives_the_time_and_passes_it_up(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m/d"), 3000);
 }
 
-static void a_listing_corrects_the_time_of_one_key(void **state ATTR_UNUSED)
+static void a_listing_corrects_the_time_of_one_key(void **)
 {
 	sample("/m/d", 3000);
 	list("/m/d", files, 3);
@@ -290,7 +290,7 @@ static void a_listing_corrects_the_time_of_one_key(void **state ATTR_UNUSED)
 }
 
 /* Python notices a new module only by the time of its directory. */
-static void a_reported_write_changes_the_time(void **state ATTR_UNUSED)
+static void a_reported_write_changes_the_time(void **)
 {
 	const schema_bytes name = { "z", 1 };
 	struct journal_record r = { .type = JOURNAL_forget };
@@ -314,7 +314,7 @@ static void forget_time(const char *path)
 }
 
 /* The first release that wrote format 2 stored no directory times. */
-static void an_image_without_times_gets_defaults(void **state ATTR_UNUSED)
+static void an_image_without_times_gets_defaults(void **)
 {
 	t.now_ms = 6000;
 	tree_learn(&t, "/m", true, true, 0, "d/", "e/");

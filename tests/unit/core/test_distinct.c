@@ -28,7 +28,7 @@ static uint64_t read_epochs(uint64_t files, uint64_t most_bytes)
 	return sum;
 }
 
-static void few_pages_are_counted_exactly(void **state ATTR_UNUSED)
+static void few_pages_are_counted_exactly(void **)
 {
 	for (uint64_t files = 0; files <= 100; files += 10) {
 		const uint64_t sum = read_epochs(files, 1000000);
@@ -40,7 +40,7 @@ static void few_pages_are_counted_exactly(void **state ATTR_UNUSED)
 	}
 }
 
-static void many_pages_are_estimated(void **state ATTR_UNUSED)
+static void many_pages_are_estimated(void **)
 {
 	for (uint64_t pages = 2000; pages <= 2000000; pages *= 3)
 		for (uint64_t files = 1; files <= pages; files *= 10) {

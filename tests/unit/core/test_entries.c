@@ -14,13 +14,13 @@
 
 static struct tree t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -88,7 +88,7 @@ static void take(const char *path, enum remove_what what, int want)
 	tree_apply(&t, &r, want);
 }
 
-static void directories_and_empty_files_are_made(void **state ATTR_UNUSED)
+static void directories_and_empty_files_are_made(void **)
 {
 	struct inode_view v;
 
@@ -115,7 +115,7 @@ static void directories_and_empty_files_are_made(void **state ATTR_UNUSED)
 	create("/link", S_IFLNK | 0777, false, -EINVAL);
 }
 
-static void parents_are_made_if_asked_for(void **state ATTR_UNUSED)
+static void parents_are_made_if_asked_for(void **)
 {
 	create("/a/b//c/", S_IFDIR | 0700, true, 0);
 	assert_int_equal(get("/a/b").mode, S_IFDIR | 0700);
@@ -128,7 +128,7 @@ static void parents_are_made_if_asked_for(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/"), "a/ x/ ");
 }
 
-static void a_path_may_begin_in_any_directory(void **state ATTR_UNUSED)
+static void a_path_may_begin_in_any_directory(void **)
 {
 	struct journal_record r = { .type = JOURNAL_create };
 
@@ -146,7 +146,7 @@ static void a_path_may_begin_in_any_directory(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, -ESTALE);
 }
 
-static void a_renamed_entry_keeps_its_id(void **state ATTR_UNUSED)
+static void a_renamed_entry_keeps_its_id(void **)
 {
 	uint64_t dir, file;
 
@@ -172,7 +172,7 @@ static void a_renamed_entry_keeps_its_id(void **state ATTR_UNUSED)
 	move("/", "/c/root", -EBUSY);
 }
 
-static void a_rename_replaces_what_rename_replaces(void **state ATTR_UNUSED)
+static void a_rename_replaces_what_rename_replaces(void **)
 {
 	uint64_t old;
 
@@ -193,7 +193,7 @@ static void a_rename_replaces_what_rename_replaces(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/d"), "x ");
 }
 
-static void a_rename_can_move_into_a_directory(void **state ATTR_UNUSED)
+static void a_rename_can_move_into_a_directory(void **)
 {
 	make_dir("/d", 0);
 	make_file("/f", 0);
@@ -206,7 +206,7 @@ static void a_rename_can_move_into_a_directory(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/"), "d/ g ");
 }
 
-static void removed_entries_are_gone(void **state ATTR_UNUSED)
+static void removed_entries_are_gone(void **)
 {
 	uint64_t file;
 
@@ -228,7 +228,7 @@ static void removed_entries_are_gone(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/"), "");
 }
 
-static void a_listing_resumes_after_a_vanished_name(void **state ATTR_UNUSED)
+static void a_listing_resumes_after_a_vanished_name(void **)
 {
 	struct inode_view v;
 
@@ -245,7 +245,7 @@ static void a_listing_resumes_after_a_vanished_name(void **state ATTR_UNUSED)
 			 -ENOENT);
 }
 
-static void attributes_are_set_one_by_one(void **state ATTR_UNUSED)
+static void attributes_are_set_one_by_one(void **)
 {
 	struct journal_record r = {
 		.type = JOURNAL_set_attr,
@@ -270,7 +270,7 @@ static void attributes_are_set_one_by_one(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, -ENOENT);
 }
 
-static void read_only_mounts_cannot_be_changed(void **state ATTR_UNUSED)
+static void read_only_mounts_cannot_be_changed(void **)
 {
 	struct journal_record r = {
 		.type = JOURNAL_set_attr,
@@ -303,8 +303,7 @@ static void read_only_mounts_cannot_be_changed(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/a"), "f ");
 }
 
-static void a_mount_leaves_the_directory_that_it_was_given(
-	void **state ATTR_UNUSED)
+static void a_mount_leaves_the_directory_that_it_was_given(void **)
 {
 	uint64_t id;
 
@@ -322,7 +321,7 @@ static void a_mount_leaves_the_directory_that_it_was_given(
 	make_file("/d/f", 0);
 }
 
-static void a_retry_changes_nothing(void **state ATTR_UNUSED)
+static void a_retry_changes_nothing(void **)
 {
 	struct journal_record r = {
 		.type = JOURNAL_create,

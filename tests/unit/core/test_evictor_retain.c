@@ -17,14 +17,14 @@ static struct fixture {
 	unsigned cached; /* files, by use() */
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .now = 1 };
 	f.evictor = evictor_retain.create(IDLE);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	evictor_retain.destroy(f.evictor);
 	return 0;
@@ -82,7 +82,7 @@ static uint64_t idle_files(void)
 	return evictor_idle_bytes(f.evictor, f.now) / SIZE;
 }
 
-static void idle_then_written_then_used(void **state ATTR_UNUSED)
+static void idle_then_written_then_used(void **)
 {
 	insert(1, "/used/", false);
 	insert(2, "/idle/", false);
@@ -100,7 +100,7 @@ static void idle_then_written_then_used(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.kind = EVICT_FORCED), 24513);
 }
 
-static void being_open_is_use(void **state ATTR_UNUSED)
+static void being_open_is_use(void **)
 {
 	insert(1, "/a/", false);
 	f.now += IDLE;
@@ -109,7 +109,7 @@ static void being_open_is_use(void **state ATTR_UNUSED)
 	assert_int_equal(idle_files(), 0);
 }
 
-static void an_unknown_place_is_learnt(void **state ATTR_UNUSED)
+static void an_unknown_place_is_learnt(void **)
 {
 	insert(1, "", false);
 	insert(2, "", false);
@@ -126,7 +126,7 @@ static void visit_later(unsigned id)
 }
 
 /* The job on file 1 goes on, so the parent sees no run of new files. */
-static void a_late_sibling_is_a_new_data_set(void **state ATTR_UNUSED)
+static void a_late_sibling_is_a_new_data_set(void **)
 {
 	const struct evict_place place = evict_place_of(subdir(9));
 
@@ -140,7 +140,7 @@ static void a_late_sibling_is_a_new_data_set(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.id = 9, .place = &place), 2345678);
 }
 
-static void small_reads_are_one_pass(void **state ATTR_UNUSED)
+static void small_reads_are_one_pass(void **)
 {
 	const struct evict_place place = evict_place_of("/b/");
 	uint64_t at;
@@ -157,7 +157,7 @@ static void small_reads_are_one_pass(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.id = 9, .place = &place), 1);
 }
 
-static void quick_repeats_are_one_visit(void **state ATTR_UNUSED)
+static void quick_repeats_are_one_visit(void **)
 {
 	unsigned i;
 
@@ -169,7 +169,7 @@ static void quick_repeats_are_one_visit(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_load_replaces_older_data(void **state ATTR_UNUSED)
+static void a_load_replaces_older_data(void **)
 {
 	uint64_t began;
 
@@ -183,7 +183,7 @@ static void a_load_replaces_older_data(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.load = began), 2);
 }
 
-static void finished_jobs_beside_others_are_idle(void **state ATTR_UNUSED)
+static void finished_jobs_beside_others_are_idle(void **)
 {
 	unsigned job, i;
 
@@ -199,7 +199,7 @@ static void finished_jobs_beside_others_are_idle(void **state ATTR_UNUSED)
 }
 
 /* Ten jobs start together.  Two go on, and open a shard now and then. */
-static void slow_jobs_keep_only_their_own_data(void **state ATTR_UNUSED)
+static void slow_jobs_keep_only_their_own_data(void **)
 {
 	unsigned i;
 
@@ -217,7 +217,7 @@ static void slow_jobs_keep_only_their_own_data(void **state ATTR_UNUSED)
 	assert_int_equal(idle_files(), 32);
 }
 
-static void one_reader_of_one_directory_does_not_roam(void **state ATTR_UNUSED)
+static void one_reader_of_one_directory_does_not_roam(void **)
 {
 	unsigned i;
 
@@ -230,7 +230,7 @@ static void one_reader_of_one_directory_does_not_roam(void **state ATTR_UNUSED)
 	assert_int_equal(idle_files(), 19);
 }
 
-static void only_a_tour_loses_its_newest_data_first(void **state ATTR_UNUSED)
+static void only_a_tour_loses_its_newest_data_first(void **)
 {
 	unsigned i;
 
@@ -247,7 +247,7 @@ static void only_a_tour_loses_its_newest_data_first(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 1234);
 }
 
-static void a_returning_job_keeps_no_finished_one(void **state ATTR_UNUSED)
+static void a_returning_job_keeps_no_finished_one(void **)
 {
 	unsigned i;
 
@@ -265,7 +265,7 @@ static void a_returning_job_keeps_no_finished_one(void **state ATTR_UNUSED)
 	assert_int_equal(idle_files(), 1);
 }
 
-static void a_late_read_does_not_hide_a_job(void **state ATTR_UNUSED)
+static void a_late_read_does_not_hide_a_job(void **)
 {
 	unsigned job, i;
 
@@ -278,7 +278,7 @@ static void a_late_read_does_not_hide_a_job(void **state ATTR_UNUSED)
 	assert_int_equal(idle_files(), 8 * 20);
 }
 
-static void recency_survives_a_restart(void **state ATTR_UNUSED)
+static void recency_survives_a_restart(void **)
 {
 	struct evictor *old = f.evictor;
 	struct evict_place place;
@@ -313,7 +313,7 @@ static uint64_t victim_bytes(enum evict_kind kind)
 }
 
 /* With more directories than the policy remembers. */
-static void random_operations_keep_the_totals(void **state ATTR_UNUSED)
+static void random_operations_keep_the_totals(void **)
 {
 	unsigned short seed[3] = { 0 };
 	struct evict_node *n;
@@ -346,7 +346,7 @@ static void random_operations_keep_the_totals(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_history_keeps_to_its_memory(void **state ATTR_UNUSED)
+static void the_history_keeps_to_its_memory(void **)
 {
 	struct evict_read read = { .len = SIZE };
 	uint64_t spare = 1 << 19;
@@ -364,7 +364,7 @@ static void the_history_keeps_to_its_memory(void **state ATTR_UNUSED)
 	assert_false(evictor_promotes(f.evictor, 2)); /* forgotten */
 }
 
-static void deep_directories_differ(void **state ATTR_UNUSED)
+static void deep_directories_differ(void **)
 {
 	insert(1, "/1/2/3/4/5/6/7/8/9/a/file", false);
 	insert(2, "/1/2/3/4/5/6/7/8/9/b/file", false);
@@ -373,7 +373,7 @@ static void deep_directories_differ(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 2);
 }
 
-static void preloaded_files_yield_until_they_are_read(void **state ATTR_UNUSED)
+static void preloaded_files_yield_until_they_are_read(void **)
 {
 	insert(1, "", false);
 	for (unsigned id = 2; id <= 4; id++) {
@@ -435,7 +435,7 @@ static unsigned scan(unsigned first, unsigned n, const char *dir)
 }
 
 /* The reuse is a third of the cache apart. */
-static void a_follower_opens_the_window_until_it_ends(void **state ATTR_UNUSED)
+static void a_follower_opens_the_window_until_it_ends(void **)
 {
 	unsigned id;
 
@@ -451,7 +451,7 @@ static void a_follower_opens_the_window_until_it_ends(void **state ATTR_UNUSED)
 	assert_int_equal(victim_bytes(EVICT_DEMAND), 0);
 }
 
-static void samples_of_one_page_are_reuse(void **state ATTR_UNUSED)
+static void samples_of_one_page_are_reuse(void **)
 {
 	enum {
 		FILES = CAPACITY / 4,
@@ -477,8 +477,7 @@ static void samples_of_one_page_are_reuse(void **state ATTR_UNUSED)
 	assert_int_equal(scan(CAPACITY * 2 / 3, CAPACITY / 3, "/a/"), 0);
 }
 
-static void small_steps_and_ranks_in_step_open_no_window(
-	void **state ATTR_UNUSED)
+static void small_steps_and_ranks_in_step_open_no_window(void **)
 {
 	for (unsigned id = 1; id < 3 * CAPACITY; id++)
 		for (uint64_t i = 0; i < 8; i++)
@@ -486,8 +485,7 @@ static void small_steps_and_ranks_in_step_open_no_window(
 	assert_int_equal(scan(1, CAPACITY, "/a/"), 0);
 }
 
-static void data_that_returns_in_the_window_is_not_idle(
-	void **state ATTR_UNUSED)
+static void data_that_returns_in_the_window_is_not_idle(void **)
 {
 	for (unsigned round = 0, id = 1000; round < 8; round++) {
 		for (unsigned i = 0; i < 120; i++) {
@@ -501,7 +499,7 @@ static void data_that_returns_in_the_window_is_not_idle(
 	assert_int_equal(idle_files(), CAPACITY);
 }
 
-static void a_sample_shows_the_depth(void **state ATTR_UNUSED)
+static void a_sample_shows_the_depth(void **)
 {
 	static const uint64_t sizes[] = { 100, 1000000, 10000 };
 	struct lru_stack s;

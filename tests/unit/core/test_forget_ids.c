@@ -15,7 +15,7 @@ static uint64_t forget(const char *path)
 	return t.res.id;
 }
 
-static void a_forgotten_file_comes_back(void **state ATTR_UNUSED)
+static void a_forgotten_file_comes_back(void **)
 {
 	const struct inode_view dir = get("/m");
 	const uint64_t id = get("/m/f").id;
@@ -36,7 +36,7 @@ static void a_forgotten_file_comes_back(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m").mtime_ns, dir.mtime_ns);
 }
 
-static void what_only_the_journal_has_stays(void **state ATTR_UNUSED)
+static void what_only_the_journal_has_stays(void **)
 {
 	static const char *const kept[] = {
 		"/m/owned", "/m/tagged", "/m/linked", "/m/link", "/m/written",
@@ -61,7 +61,7 @@ static void what_only_the_journal_has_stays(void **state ATTR_UNUSED)
 	assert_int_equal(forget("/m/d"), 1);
 }
 
-static void a_directory_that_is_being_moved_stays(void **state ATTR_UNUSED)
+static void a_directory_that_is_being_moved_stays(void **)
 {
 	tree_learn(&t, "/m/d", true, true, 0, "x=1");
 	move("/m/d", "/m/e", 0);
@@ -71,7 +71,7 @@ static void a_directory_that_is_being_moved_stays(void **state ATTR_UNUSED)
 	assert_int_equal(forget("/m/f"), 1);
 }
 
-static void a_listing_cannot_end_after_forgetting(void **state ATTR_UNUSED)
+static void a_listing_cannot_end_after_forgetting(void **)
 {
 	tree_learn(&t, "/m/d", true, false, 0, "x=1");
 	assert_int_equal(forget("/m/d/x"), 1);
@@ -112,7 +112,7 @@ static void forget_oldest_batch(void)
 }
 
 /* With free lists alone, each length would need its own 3 MiB and more. */
-static void names_of_all_lengths_share_their_space(void **state ATTR_UNUSED)
+static void names_of_all_lengths_share_their_space(void **)
 {
 	static const int lengths[] = { 40, 72, 104, 56, 136, 88, 120 };
 	const uint64_t most = 6 << 20;
@@ -146,7 +146,7 @@ static bool is_live(uint64_t id)
 	return namespace_get(t.ns, id, &v) == 0;
 }
 
-static void a_reset_hides_names_and_keeps_ids(void **state ATTR_UNUSED)
+static void a_reset_hides_names_and_keeps_ids(void **)
 {
 	uint64_t same, changed, gone;
 
@@ -173,7 +173,7 @@ static void a_reset_hides_names_and_keeps_ids(void **state ATTR_UNUSED)
 }
 
 /* Either index may be the larger one. */
-static void the_newer_of_two_uncompared_entries_stays(void **state ATTR_UNUSED)
+static void the_newer_of_two_uncompared_entries_stays(void **)
 {
 	uint64_t old = get("/m/f").id;
 
@@ -192,7 +192,7 @@ static void the_newer_of_two_uncompared_entries_stays(void **state ATTR_UNUSED)
 	namespace_check(t.ns);
 }
 
-static void uncompared_entries_can_be_forgotten(void **state ATTR_UNUSED)
+static void uncompared_entries_can_be_forgotten(void **)
 {
 	const uint64_t dir = get("/m/d").id;
 	struct inode_view v;
@@ -210,7 +210,7 @@ static void uncompared_entries_can_be_forgotten(void **state ATTR_UNUSED)
 	assert_int_equal(forget("/m/d"), 1);
 }
 
-static void one_name_can_become_uncompared(void **state ATTR_UNUSED)
+static void one_name_can_become_uncompared(void **)
 {
 	const struct inode_view f = get("/m/f");
 	struct inode_view v;

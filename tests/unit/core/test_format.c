@@ -14,8 +14,7 @@
 
 /* A move job removes its sources by version.  Release 0.2.0 applies the same
  * record as a plain delete, and its workers cannot check a condition. */
-static void a_delete_is_conditional_only_after_the_upgrade(
-	void **state ATTR_UNUSED)
+static void a_delete_is_conditional_only_after_the_upgrade(void **)
 {
 	const struct mount_option writable = {
 		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
@@ -52,8 +51,7 @@ static void a_delete_is_conditional_only_after_the_upgrade(
 }
 
 /* Release 0.2.0 does not record when a rename changes a file's policies. */
-static void policies_have_a_version_only_after_the_upgrade(
-	void **state ATTR_UNUSED)
+static void policies_have_a_version_only_after_the_upgrade(void **)
 {
 	const struct mount_option writable = {
 		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },

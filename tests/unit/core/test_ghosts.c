@@ -4,20 +4,20 @@
 
 static struct ghosts g;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	g = (struct ghosts){ 0 };
 	ghosts_resize(&g, 100);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	ghosts_close(&g);
 	return 0;
 }
 
-static void remembers_when(void **state ATTR_UNUSED)
+static void remembers_when(void **)
 {
 	assert_null(ghosts_find(&g, 7));
 	ghosts_add(&g, 7, 41);
@@ -26,7 +26,7 @@ static void remembers_when(void **state ATTR_UNUSED)
 	assert_null(ghosts_find(&g, 8));
 }
 
-static void growing_keeps_them(void **state ATTR_UNUSED)
+static void growing_keeps_them(void **)
 {
 	uint64_t id;
 
@@ -42,7 +42,7 @@ static void growing_keeps_them(void **state ATTR_UNUSED)
 	assert_int_equal(g.n, g.wanted);
 }
 
-static void forgets_the_oldest(void **state ATTR_UNUSED)
+static void forgets_the_oldest(void **)
 {
 	unsigned kept = 0;
 	uint64_t id;

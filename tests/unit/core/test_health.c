@@ -167,7 +167,7 @@ static void check(enum health_verdict verdict, const char *reasons)
 }
 
 #define DEFINE_ROW(name, change, verdict, reasons) \
-	static void name(void **state ATTR_UNUSED) \
+	static void name(void **)                  \
 	{                                          \
 		make_healthy(2);                   \
 		change;                            \
@@ -175,7 +175,7 @@ static void check(enum health_verdict verdict, const char *reasons)
 	}
 FAULT_TABLE(DEFINE_ROW)
 
-static void a_reason_names_five_of_many_workers(void **state ATTR_UNUSED)
+static void a_reason_names_five_of_many_workers(void **)
 {
 	make_healthy(WORKERS);
 	for (unsigned i = 1; i < WORKERS; i++) {
@@ -186,7 +186,7 @@ static void a_reason_names_five_of_many_workers(void **state ATTR_UNUSED)
 	      "worker_lost: workers 2, 3, 4, 5, 6 and 994 more are lost\n");
 }
 
-static void long_names_leave_room_for_the_sentence(void **state ATTR_UNUSED)
+static void long_names_leave_room_for_the_sentence(void **)
 {
 	struct health_result r;
 	char name[4000] = "";

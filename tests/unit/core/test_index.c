@@ -16,7 +16,7 @@ static struct {
 	bool there[NAMES];
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(f.there, 0, sizeof(f.there));
 	tree_open(&f.t, TREE_ARENA);
@@ -24,7 +24,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tree_close(&f.t);
 	return 0;
@@ -82,7 +82,7 @@ static void check(void)
 	assert_int_equal(namespace_next(f.t.ns, dir, after, &v), -ENOENT);
 }
 
-static void names_that_come_in_order(void **state ATTR_UNUSED)
+static void names_that_come_in_order(void **)
 {
 	unsigned i;
 
@@ -94,7 +94,7 @@ static void names_that_come_in_order(void **state ATTR_UNUSED)
 	check();
 }
 
-static void names_that_come_backwards(void **state ATTR_UNUSED)
+static void names_that_come_backwards(void **)
 {
 	unsigned i;
 
@@ -106,7 +106,7 @@ static void names_that_come_backwards(void **state ATTR_UNUSED)
 	check();
 }
 
-static void names_that_come_and_go_at_random(void **state ATTR_UNUSED)
+static void names_that_come_and_go_at_random(void **)
 {
 	unsigned seed = 7, i, step;
 
@@ -128,7 +128,7 @@ static void names_that_come_and_go_at_random(void **state ATTR_UNUSED)
 }
 
 /* Pages of a listing go on where they were, whatever came or went. */
-static void a_place_survives_changes(void **state ATTR_UNUSED)
+static void a_place_survives_changes(void **)
 {
 	uint64_t dir, after = 0;
 	struct inode_view v;
@@ -150,7 +150,7 @@ static void a_place_survives_changes(void **state ATTR_UNUSED)
 	check();
 }
 
-static void removing_all_leaves_nothing(void **state ATTR_UNUSED)
+static void removing_all_leaves_nothing(void **)
 {
 	unsigned i;
 
@@ -168,7 +168,7 @@ static void removing_all_leaves_nothing(void **state ATTR_UNUSED)
 }
 
 /* More at once than removed inodes keep their names. */
-static void directories_of_many_go_with_all_below(void **state ATTR_UNUSED)
+static void directories_of_many_go_with_all_below(void **)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
 	static const char *const dirs[] = { "/d/k", "/d/k/m", "/d/k/z" };

@@ -12,14 +12,14 @@
 
 static struct tree t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	t.now_ms = 1000;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -66,7 +66,7 @@ static void issue_token(uint64_t life_ms)
 		0);
 }
 
-static void a_retired_key_never_returns(void **state ATTR_UNUSED)
+static void a_retired_key_never_returns(void **)
 {
 	assert_int_equal(set_keys(2, 0, 1), -EBUSY);
 	assert_int_equal(set_keys(2, 1, 0), 0);
@@ -86,8 +86,7 @@ static void a_retired_key_never_returns(void **state ATTR_UNUSED)
 			 KEYS_RETIRED_MAX);
 }
 
-static void delegation_tokens_of_the_old_key_are_counted(
-	void **state ATTR_UNUSED)
+static void delegation_tokens_of_the_old_key_are_counted(void **)
 {
 	add_user();
 	issue_token(100);
@@ -125,7 +124,7 @@ static unsigned reseal_all(void)
 	return count;
 }
 
-static void every_secret_is_replaced_once(void **state ATTR_UNUSED)
+static void every_secret_is_replaced_once(void **)
 {
 	const struct mount_option options[] = {
 		{ .key = { "region", 6 }, .value = { "eu", 2 } },

@@ -10,7 +10,7 @@ static void count(struct latency *l, unsigned n, uint64_t ms)
 		latency_count(l, ms);
 }
 
-static void too_few_samples_give_no_estimate(void **state ATTR_UNUSED)
+static void too_few_samples_give_no_estimate(void **)
 {
 	struct latency l = { 0 };
 
@@ -21,7 +21,7 @@ static void too_few_samples_give_no_estimate(void **state ATTR_UNUSED)
 	assert_int_equal(latency_p99_ms(&l, 50), 3);
 }
 
-static void one_in_a_hundred_may_take_longer(void **state ATTR_UNUSED)
+static void one_in_a_hundred_may_take_longer(void **)
 {
 	struct latency l = { 0 };
 
@@ -32,7 +32,7 @@ static void one_in_a_hundred_may_take_longer(void **state ATTR_UNUSED)
 	assert_in_range(latency_p99_ms(&l, 0), 400, 600);
 }
 
-static void the_estimate_is_within_fifty_percent(void **state ATTR_UNUSED)
+static void the_estimate_is_within_fifty_percent(void **)
 {
 	struct latency l;
 	uint64_t ms, usual;
@@ -48,7 +48,7 @@ static void the_estimate_is_within_fifty_percent(void **state ATTR_UNUSED)
 	assert_in_range(latency_p99_ms(&l, 0), 4000, 5000);
 }
 
-static void the_estimate_follows_recent_reads(void **state ATTR_UNUSED)
+static void the_estimate_follows_recent_reads(void **)
 {
 	struct latency l = { 0 };
 
@@ -60,7 +60,7 @@ static void the_estimate_follows_recent_reads(void **state ATTR_UNUSED)
 }
 
 /* The budget limits hedging even if every read is slow. */
-static void only_a_fraction_of_reads_is_hedged(void **state ATTR_UNUSED)
+static void only_a_fraction_of_reads_is_hedged(void **)
 {
 	const uint64_t len = 64 << 10;
 	struct hedge_budget b;
@@ -75,7 +75,7 @@ static void only_a_fraction_of_reads_is_hedged(void **state ATTR_UNUSED)
 			100000 * len / 100 + HEDGE_BUDGET_MAX);
 }
 
-static void unused_budget_is_refunded(void **state ATTR_UNUSED)
+static void unused_budget_is_refunded(void **)
 {
 	struct hedge_budget b;
 	unsigned n = 0;

@@ -5,7 +5,7 @@
 
 #include "links_fixture.h"
 
-static void three_names_cost_one_upload(void **state ATTR_UNUSED)
+static void three_names_cost_one_upload(void **)
 {
 	assert_int_equal(link_to("a", "b"), 0);
 	assert_int_equal(link_to("b", "d/c"), 0);
@@ -17,7 +17,7 @@ static void three_names_cost_one_upload(void **state ATTR_UNUSED)
 	assert_int_equal(stored("d/c"), 1);
 }
 
-static void link_and_unlink_cost_one_put(void **state ATTR_UNUSED)
+static void link_and_unlink_cost_one_put(void **)
 {
 	const struct inode_view before = get("a");
 
@@ -32,7 +32,7 @@ static void link_and_unlink_cost_one_put(void **state ATTR_UNUSED)
 	assert_int_equal(m.storage.n, 1);
 }
 
-static void the_only_object_moves_before_it_is_deleted(void **state ATTR_UNUSED)
+static void the_only_object_moves_before_it_is_deleted(void **)
 {
 	persist_all();
 	assert_int_equal(link_to("a", "b"), 0);
@@ -45,7 +45,7 @@ static void the_only_object_moves_before_it_is_deleted(void **state ATTR_UNUSED)
 	assert_int_equal(m.storage.n, 1);
 }
 
-static void an_outside_change_splits_the_name(void **state ATTR_UNUSED)
+static void an_outside_change_splits_the_name(void **)
 {
 	const uint64_t id = get("a").id;
 
@@ -61,7 +61,7 @@ static void an_outside_change_splits_the_name(void **state ATTR_UNUSED)
 }
 
 /* The new name may have replaced an object of the same length. */
-static void no_other_object_is_read_for_a_lost_source(void **state ATTR_UNUSED)
+static void no_other_object_is_read_for_a_lost_source(void **)
 {
 	struct file_strings strings;
 	struct file_info f;
@@ -103,7 +103,7 @@ static struct persist_op_view unlink_during_put(void)
 	return put;
 }
 
-static void a_put_of_the_heir_is_known_by_its_tag(void **state ATTR_UNUSED)
+static void a_put_of_the_heir_is_known_by_its_tag(void **)
 {
 	struct persist_op_view first, next;
 	struct persist_op_condition c;
@@ -119,7 +119,7 @@ static void a_put_of_the_heir_is_known_by_its_tag(void **state ATTR_UNUSED)
 	assert_int_equal(tag, first.number);
 }
 
-static void the_move_learns_how_the_copy_has_ended(void **state ATTR_UNUSED)
+static void the_move_learns_how_the_copy_has_ended(void **)
 {
 	static const struct outcome ends[] = {
 		{ .result = PERSIST_OP_CONFLICT },
@@ -149,7 +149,7 @@ static void the_move_learns_how_the_copy_has_ended(void **state ATTR_UNUSED)
 }
 
 /* The version that If-Match has named moves to the other name first. */
-static void a_conditional_replace_is_no_conflict(void **state ATTR_UNUSED)
+static void a_conditional_replace_is_no_conflict(void **)
 {
 	persist_all();
 	assert_int_equal(link_to("a", "b"), 0);
@@ -162,7 +162,7 @@ static void a_conditional_replace_is_no_conflict(void **state ATTR_UNUSED)
 	assert_int_equal(stored("b"), 1);
 }
 
-static void invalid_links_are_refused(void **state ATTR_UNUSED)
+static void invalid_links_are_refused(void **)
 {
 	char name[16];
 
@@ -182,7 +182,7 @@ static void invalid_links_are_refused(void **state ATTR_UNUSED)
 	assert_int_equal(get("d/500").other_names, HARD_LINKS_MAX - 2);
 }
 
-static void files_with_one_name_are_in_no_table(void **state ATTR_UNUSED)
+static void files_with_one_name_are_in_no_table(void **)
 {
 	assert_int_equal(link_to("a", "d/b"), 0);
 	assert_int_equal(link_to("a", "d/c"), 0);
@@ -191,7 +191,7 @@ static void files_with_one_name_are_in_no_table(void **state ATTR_UNUSED)
 	assert_int_equal(writing_of(t.ns)->upgraded.link_table, 0);
 }
 
-static void links_outside_mounts_keep_their_draft(void **state ATTR_UNUSED)
+static void links_outside_mounts_keep_their_draft(void **)
 {
 	static const uint32_t worker = 1;
 	const struct path_at x = { NAMESPACE_ROOT, bytes("x") };
@@ -208,7 +208,7 @@ static void links_outside_mounts_keep_their_draft(void **state ATTR_UNUSED)
 	assert_int_equal(v.staged.draft, 9);
 }
 
-static void on_finding(void *owner, const char *what, uint64_t id ATTR_UNUSED)
+static void on_finding(void *owner, const char *what, uint64_t)
 {
 	*(bool *)owner |= strstr(what, "link") != NULL;
 }
@@ -224,7 +224,7 @@ static bool fsck_finds(uint32_t *word, uint32_t bits)
 	return found;
 }
 
-static void fsck_checks_the_side_table(void **state ATTR_UNUSED)
+static void fsck_checks_the_side_table(void **)
 {
 	struct own *name, *dir, *plain;
 

@@ -223,7 +223,7 @@ static void run(unsigned seed)
 	assert_int_equal(files, m.wanted.n);
 }
 
-static void the_storage_follows_random_changes(void **state ATTR_UNUSED)
+static void the_storage_follows_random_changes(void **)
 {
 	const char *one = getenv("SEED"), *many = getenv("SEEDS");
 	const unsigned first = one ? (unsigned)strtoul(one, NULL, 10) : 1;

@@ -9,13 +9,13 @@ enum { PARENT = 1 };
 
 static struct listing_policy p;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	listing_policy_init(&p);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	listing_policy_close(&p);
 	return 0;
@@ -28,14 +28,14 @@ static enum listing_reach use(uint64_t dir, bool is_listed)
 	return listing_policy_use(&p, &path, USED_BY_LISTING, is_listed, 0);
 }
 
-static void lookups_earn_ever_longer_listings(void **state ATTR_UNUSED)
+static void lookups_earn_ever_longer_listings(void **)
 {
 	for (unsigned n = 1; n <= 200; n++)
 		assert_int_equal(listing_policy_lookup(&p, 2, n),
 				 n == 2 || n == 16 || n == 128 ? 4 * n : 0);
 }
 
-static void a_miss_pays_for_two_wrong_guesses(void **state ATTR_UNUSED)
+static void a_miss_pays_for_two_wrong_guesses(void **)
 {
 	listing_policy_looked_up(&p, "1.txt", 5, true);
 	assert_false(listing_policy_expects_miss(&p, 2, "2.jpg", 5));
@@ -46,7 +46,7 @@ static void a_miss_pays_for_two_wrong_guesses(void **state ATTR_UNUSED)
 	}
 }
 
-static void old_state_is_forgotten(void **state ATTR_UNUSED)
+static void old_state_is_forgotten(void **)
 {
 	assert_int_equal(listing_policy_lookup(&p, 2, 0), 0);
 	assert_int_equal(listing_policy_lookup(&p, 2, 60000), 0);
@@ -55,7 +55,7 @@ static void old_state_is_forgotten(void **state ATTR_UNUSED)
 	assert_in_range(p.dirs.used, 1, 40000);
 }
 
-static void a_directory_earns_once_and_by_its_cost(void **state ATTR_UNUSED)
+static void a_directory_earns_once_and_by_its_cost(void **)
 {
 	for (uint64_t dir = 2; dir < 5; dir++)
 		assert_int_equal(use(dir, false), REACH_NOTHING);
@@ -70,7 +70,7 @@ static void a_directory_earns_once_and_by_its_cost(void **state ATTR_UNUSED)
 	assert_non_null(listing_policy_next(&p, 0));
 }
 
-static void groups_follow_the_size_of_subtrees(void **state ATTR_UNUSED)
+static void groups_follow_the_size_of_subtrees(void **)
 {
 	struct listing_group g = { .parent = PARENT,
 				   .members = 1,

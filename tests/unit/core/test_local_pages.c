@@ -24,14 +24,14 @@ static bool open_next(const char *name)
 	return reopen();
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	reader = (struct local_reader){ { { 1, true, 1 }, { 2, true, 1 } } };
 	r = (struct local_read){ .id = 2, .length = LENGTH, .reader = &reader };
 	return !open_next("0.tar");
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
@@ -49,7 +49,7 @@ static enum local_drop stream(uint64_t from, uint64_t to, uint64_t piece)
 	return drop;
 }
 
-static void only_long_reads_stay_direct(void **state ATTR_UNUSED)
+static void only_long_reads_stay_direct(void **)
 {
 	stream(0, LENGTH, 32 * KIB);
 	assert_true(reopen());
@@ -61,7 +61,7 @@ static void only_long_reads_stay_direct(void **state ATTR_UNUSED)
 	assert_true(reopen());
 }
 
-static void a_short_random_read_ends_direct_io(void **state ATTR_UNUSED)
+static void a_short_random_read_ends_direct_io(void **)
 {
 	stream(0, LENGTH, MIB);
 	assert_true(reopen());
@@ -73,7 +73,7 @@ static void a_short_random_read_ends_direct_io(void **state ATTR_UNUSED)
 	assert_false(reopen());
 }
 
-static void a_header_may_be_read_a_few_times(void **state ATTR_UNUSED)
+static void a_header_may_be_read_a_few_times(void **)
 {
 	for (int i = 1; i <= 8; i++) {
 		stream(0, KIB, KIB);
@@ -81,14 +81,14 @@ static void a_header_may_be_read_a_few_times(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_mapping_is_not_forgotten(void **state ATTR_UNUSED)
+static void a_mapping_is_not_forgotten(void **)
 {
 	local_pages_forbid_direct(&p);
 	stream(0, LENGTH, MIB);
 	assert_false(reopen());
 }
 
-static void the_sample_is_in_the_streamed_part(void **state ATTR_UNUSED)
+static void the_sample_is_in_the_streamed_part(void **)
 {
 	stream(0, LENGTH, MIB);
 	assert_int_equal(local_pages_sample(&p, LENGTH), LENGTH / 4);
@@ -97,7 +97,7 @@ static void the_sample_is_in_the_streamed_part(void **state ATTR_UNUSED)
 	assert_in_range(local_pages_sample(&p, LENGTH), 40 * MIB, 49 * MIB);
 }
 
-static void only_replaced_pages_are_dropped(void **state ATTR_UNUSED)
+static void only_replaced_pages_are_dropped(void **)
 {
 	local_pages_note_loss(&p, LENGTH);
 	assert_int_equal(stream(0, LENGTH, MIB), LOCAL_DROP_NONE);
@@ -111,7 +111,7 @@ static void only_replaced_pages_are_dropped(void **state ATTR_UNUSED)
 	assert_int_equal(stream(0, LENGTH, MIB), LOCAL_DROP_ALL);
 }
 
-static void a_remote_file_tries_the_pages_again(void **state ATTR_UNUSED)
+static void a_remote_file_tries_the_pages_again(void **)
 {
 	for (const char *pass = "pdpddpdddpddddpddddp"; *pass; pass++) {
 		for (int opens = 0; opens < 3; opens++) {
@@ -125,7 +125,7 @@ static void a_remote_file_tries_the_pages_again(void **state ATTR_UNUSED)
 	}
 }
 
-static void refilling_a_hole_is_no_random_read(void **state ATTR_UNUSED)
+static void refilling_a_hole_is_no_random_read(void **)
 {
 	r.direct = false;
 	stream(0, LENGTH, MIB);
@@ -134,7 +134,7 @@ static void refilling_a_hole_is_no_random_read(void **state ATTR_UNUSED)
 	assert_true(reopen());
 }
 
-static void a_reader_must_have_streamed_two_files(void **state ATTR_UNUSED)
+static void a_reader_must_have_streamed_two_files(void **)
 {
 	/* A stream, a header or a record; capitals are opened directly. */
 	reader = (struct local_reader){ 0 };
@@ -150,7 +150,7 @@ static void a_reader_must_have_streamed_two_files(void **state ATTR_UNUSED)
 	assert_false(open_next("b.parquet"));
 }
 
-static void a_single_file_needs_three_streams(void **state ATTR_UNUSED)
+static void a_single_file_needs_three_streams(void **)
 {
 	reader = (struct local_reader){ 0 };
 	for (int i = 0; i < 5; i++) {

@@ -13,13 +13,13 @@ enum { OWNERS = 3, BYTES = 12, ROOM = OWNERS * BYTES + 2 };
 static struct held_lock table[ROOM];
 static size_t n;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	n = 0;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
@@ -49,7 +49,7 @@ static bool covered(struct held_lock want)
 	return lock_table_covers(table, n, &want);
 }
 
-static void ranges_are_split_and_merged(void **state ATTR_UNUSED)
+static void ranges_are_split_and_merged(void **)
 {
 	set(lock_of(1, LOCK_EXCLUSIVE, 0, UINT64_MAX));
 	assert_true(covered(lock_of(1, LOCK_SHARED, 0, UINT64_MAX)));
@@ -64,7 +64,7 @@ static void ranges_are_split_and_merged(void **state ATTR_UNUSED)
 	assert_int_equal(n, 0);
 }
 
-static void other_files_and_flock_do_not_conflict(void **state ATTR_UNUSED)
+static void other_files_and_flock_do_not_conflict(void **)
 {
 	struct held_lock other = lock_of(2, LOCK_EXCLUSIVE, 0, 9);
 
@@ -100,7 +100,7 @@ static void same_as(uint32_t model[OWNERS][BYTES])
 	assert_int_equal(n, runs);
 }
 
-static void the_table_matches_the_model(void **state ATTR_UNUSED)
+static void the_table_matches_the_model(void **)
 {
 	uint32_t model[OWNERS][BYTES] = { 0 };
 	unsigned round, owner, first, last, type, o, b;

@@ -58,7 +58,7 @@ static void save(unsigned n)
 		miss_policy_saved(&accounts[0]);
 }
 
-static void misses_add_up_until_they_pause(void **state ATTR_UNUSED)
+static void misses_add_up_until_they_pause(void **)
 {
 	prepare(100, 100);
 	assert_int_equal(pay(300, MISS_CHECKED), 100);
@@ -66,7 +66,7 @@ static void misses_add_up_until_they_pause(void **state ATTR_UNUSED)
 	assert_int_equal(pay(1000, MISS_CHECKED), 0);
 }
 
-static void no_check_starts_that_would_outlast_the_ttl(void **state ATTR_UNUSED)
+static void no_check_starts_that_would_outlast_the_ttl(void **)
 {
 	prepare(1000, 1);
 	assert_int_equal(pay(0, MISS_CHECKED), 0);
@@ -74,8 +74,7 @@ static void no_check_starts_that_would_outlast_the_ttl(void **state ATTR_UNUSED)
 	assert_int_equal(pay(0, MISS_CHECKED), 1);
 }
 
-static void a_check_that_earns_too_little_doubles_the_price(
-	void **state ATTR_UNUSED)
+static void a_check_that_earns_too_little_doubles_the_price(void **)
 {
 	prepare(50, 50);
 	assert_int_equal(pay(200, MISS_CHECKED), 50);
@@ -86,7 +85,7 @@ static void a_check_that_earns_too_little_doubles_the_price(
 	assert_int_equal(pay(60000, MISS_CHECKED), 1);
 }
 
-static void a_tree_is_paid_for_by_several_children(void **state ATTR_UNUSED)
+static void a_tree_is_paid_for_by_several_children(void **)
 {
 	prepare(1, 50);
 	for (unsigned i = 0; i < 100; i++)
@@ -97,7 +96,7 @@ static void a_tree_is_paid_for_by_several_children(void **state ATTR_UNUSED)
 	}
 }
 
-static void only_a_known_size_is_listed_in_parallel(void **state ATTR_UNUSED)
+static void only_a_known_size_is_listed_in_parallel(void **)
 {
 	for (unsigned is_listed = 0; is_listed < 2; is_listed++) {
 		struct miss_plan plan = { 0 };
@@ -110,7 +109,7 @@ static void only_a_known_size_is_listed_in_parallel(void **state ATTR_UNUSED)
 	}
 }
 
-static void checks_average_ten_pages_a_second(void **state ATTR_UNUSED)
+static void checks_average_ten_pages_a_second(void **)
 {
 	prepare(100, 100);
 	pay(TRIP_MS, MISS_CHECKED);
@@ -126,7 +125,7 @@ static void checks_average_ten_pages_a_second(void **state ATTR_UNUSED)
 	assert_int_equal(pay(TRIP_MS, MISS_CHECKED), 1);
 }
 
-static void a_renewal_is_paid_for_and_comes_in_time(void **state ATTR_UNUSED)
+static void a_renewal_is_paid_for_and_comes_in_time(void **)
 {
 	const struct miss_account *a = &accounts[0];
 

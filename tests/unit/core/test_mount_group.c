@@ -20,7 +20,7 @@ static const struct mount_group none, reading = { true, false, GROUP },
 		ENTRY(ACL_MASK, mask, 0), ENTRY(ACL_OTHER, others, 0) })
 #define ACL_LEN sizeof(ACL(0, 0, 0, 0, 0))
 
-static void modes_are_shown_as_the_kubelet_sets_them(void **state ATTR_UNUSED)
+static void modes_are_shown_as_the_kubelet_sets_them(void **)
 {
 	assert_int_equal(mount_group_shown_mode(&writing, S_IFREG | 0401),
 			 S_IFREG | 0661);
@@ -38,7 +38,7 @@ static uint32_t stores(uint32_t stored, uint32_t wanted)
 	return mount_group_mode_to_store(&writing, stored, GROUP, wanted);
 }
 
-static void a_shown_mode_changes_nothing(void **state ATTR_UNUSED)
+static void a_shown_mode_changes_nothing(void **)
 {
 	for (uint32_t bits = 0; bits <= 07777; bits++) {
 		const uint32_t modes[] = { S_IFREG | bits, S_IFDIR | bits };
@@ -56,7 +56,7 @@ static void a_shown_mode_changes_nothing(void **state ATTR_UNUSED)
 	}
 }
 
-static void chmod_stores_what_it_changes(void **state ATTR_UNUSED)
+static void chmod_stores_what_it_changes(void **)
 {
 	assert_int_equal(stores(S_IFREG | 0644, 0775), 0755); /* +x */
 	assert_int_equal(stores(S_IFREG | 0444, 0775), 0555);
@@ -71,7 +71,7 @@ static void chmod_stores_what_it_changes(void **state ATTR_UNUSED)
 			 0755);
 }
 
-static void an_acl_keeps_only_what_was_changed(void **state ATTR_UNUSED)
+static void an_acl_keeps_only_what_was_changed(void **)
 {
 	const unsigned char *stored = ACL(4, 4, 0, 4, 0);
 	unsigned char *acl = ACL(4, 4, 0, 4, 0);
@@ -88,7 +88,7 @@ static void an_acl_keeps_only_what_was_changed(void **state ATTR_UNUSED)
 	assert_memory_equal(acl, ACL(6, 6, 4, 6, 4), ACL_LEN);
 }
 
-static void only_members_gain_access(void **state ATTR_UNUSED)
+static void only_members_gain_access(void **)
 {
 	const struct attr file = { .mode = S_IFREG | 0600, .gid = OTHER_GROUP };
 	const schema_bytes acls[] = { { 0 }, { ACL(6, 0, 0, 0, 0), ACL_LEN } };

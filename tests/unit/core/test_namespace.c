@@ -11,13 +11,13 @@
 
 static struct tree t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -32,7 +32,7 @@ static struct inode_view get(const char *path)
 	return v;
 }
 
-static void a_new_tree_is_a_root(void **state ATTR_UNUSED)
+static void a_new_tree_is_a_root(void **)
 {
 	struct namespace_totals totals;
 	struct inode_view v = get("/");
@@ -47,7 +47,7 @@ static void a_new_tree_is_a_root(void **state ATTR_UNUSED)
 	assert_int_equal(totals.directories, 1);
 }
 
-static void the_cluster_is_named_once(void **state ATTR_UNUSED)
+static void the_cluster_is_named_once(void **)
 {
 	struct journal_record r = { .type = JOURNAL_cluster };
 	struct namespace_totals totals;
@@ -65,7 +65,7 @@ static void the_cluster_is_named_once(void **state ATTR_UNUSED)
 	assert_int_equal(totals.applied, 4);
 }
 
-static void a_mount_makes_its_path(void **state ATTR_UNUSED)
+static void a_mount_makes_its_path(void **)
 {
 	struct mount_view m;
 
@@ -82,7 +82,7 @@ static void a_mount_makes_its_path(void **state ATTR_UNUSED)
 	assert_int_equal(namespace_next_mount(t.ns, 1, &m), -ENOENT);
 }
 
-static void a_mount_again_updates_its_options(void **state ATTR_UNUSED)
+static void a_mount_again_updates_its_options(void **)
 {
 	const struct mount_option o[] = {
 		{ { "s3.region", 9 }, { "here", 4 }, { NULL, 0 } },
@@ -115,7 +115,7 @@ static void a_mount_again_updates_its_options(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m").uid, 7);
 }
 
-static void a_mount_needs_an_unused_path(void **state ATTR_UNUSED)
+static void a_mount_needs_an_unused_path(void **)
 {
 	tree_mount(&t, "/m", "s3://x", 0);
 	tree_learn(&t, "/m", true, true, 0, "file", "dir/");
@@ -131,7 +131,7 @@ static void a_mount_needs_an_unused_path(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/dir/new/deep").mount, 2);
 }
 
-static void a_mount_at_the_root_comes_and_goes(void **state ATTR_UNUSED)
+static void a_mount_at_the_root_comes_and_goes(void **)
 {
 	tree_mount(&t, "/", "s3://x", 0);
 	tree_learn(&t, "/", true, true, 0, "a", "d/");
@@ -145,7 +145,7 @@ static void a_mount_at_the_root_comes_and_goes(void **state ATTR_UNUSED)
 	assert_int_equal(t.res.id, 2);
 }
 
-static void an_unmount_takes_what_was_learned(void **state ATTR_UNUSED)
+static void an_unmount_takes_what_was_learned(void **)
 {
 	uint64_t id;
 
@@ -164,7 +164,7 @@ static void an_unmount_takes_what_was_learned(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/"), "");
 }
 
-static void an_unmount_is_refused_over_mounts(void **state ATTR_UNUSED)
+static void an_unmount_is_refused_over_mounts(void **)
 {
 	tree_mount(&t, "/a", "s3://x", 0);
 	tree_mount(&t, "/a/b", "s3://y", 0);
@@ -179,7 +179,7 @@ static void an_unmount_is_refused_over_mounts(void **state ATTR_UNUSED)
 	tree_unmount(&t, "/a", 0);
 }
 
-static void a_listing_removes_what_it_did_not_find(void **state ATTR_UNUSED)
+static void a_listing_removes_what_it_did_not_find(void **)
 {
 	uint64_t b, e;
 
@@ -200,7 +200,7 @@ static void a_listing_removes_what_it_did_not_find(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m").complete_ms, 2000);
 }
 
-static void a_listing_that_began_again_counts_anew(void **state ATTR_UNUSED)
+static void a_listing_that_began_again_counts_anew(void **)
 {
 	tree_mount(&t, "/m", "s3://x", 0);
 	tree_learn(&t, "/m", false, true, -EINVAL, "a");
@@ -212,7 +212,7 @@ static void a_listing_that_began_again_counts_anew(void **state ATTR_UNUSED)
 	tree_learn(&t, "/m", false, true, -EINVAL, "d");
 }
 
-static void many_unfinished_listings_do_no_harm(void **state ATTR_UNUSED)
+static void many_unfinished_listings_do_no_harm(void **)
 {
 	int i;
 
@@ -224,7 +224,7 @@ static void many_unfinished_listings_do_no_harm(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/m"), "b c ");
 }
 
-static void a_file_that_changed_has_another_id(void **state ATTR_UNUSED)
+static void a_file_that_changed_has_another_id(void **)
 {
 	struct inode_view v;
 	uint64_t id, id2;
@@ -257,7 +257,7 @@ static void a_file_that_changed_has_another_id(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/l").target.len, 9);
 }
 
-static void a_directory_wins_over_a_file(void **state ATTR_UNUSED)
+static void a_directory_wins_over_a_file(void **)
 {
 	uint64_t x;
 
@@ -277,7 +277,7 @@ static void a_directory_wins_over_a_file(void **state ATTR_UNUSED)
 	assert_int_equal(t.res.n_stale, 0);
 }
 
-static void a_directory_may_become_a_file(void **state ATTR_UNUSED)
+static void a_directory_may_become_a_file(void **)
 {
 	tree_mount(&t, "/m", "s3://x", 0);
 	tree_learn(&t, "/m", true, true, 0, "a/", "b/", "c=1");
@@ -298,7 +298,7 @@ static void a_directory_may_become_a_file(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/m"), "b ");
 }
 
-static void mount_points_survive_their_parents(void **state ATTR_UNUSED)
+static void mount_points_survive_their_parents(void **)
 {
 	tree_mount(&t, "/m", "s3://x", 0);
 	tree_learn(&t, "/m", true, true, 0, "d/", "e/");
@@ -318,7 +318,7 @@ static void mount_points_survive_their_parents(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/d/g2/n").mount, 2);
 }
 
-static void records_about_what_is_no_more_are_refused(void **state ATTR_UNUSED)
+static void records_about_what_is_no_more_are_refused(void **)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
 	struct found bad = { .name = { "a/b", 3 }, .mode = S_IFREG };
@@ -347,7 +347,7 @@ static void records_about_what_is_no_more_are_refused(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, -ENOENT);
 }
 
-static void a_path_is_followed_as_far_as_it_goes(void **state ATTR_UNUSED)
+static void a_path_is_followed_as_far_as_it_goes(void **)
 {
 	struct inode_view v;
 	size_t rest;
@@ -368,7 +368,7 @@ static void a_path_is_followed_as_far_as_it_goes(void **state ATTR_UNUSED)
 	assert_int_equal(namespace_find(t.ns, "m", 1, &v, &rest), -EINVAL);
 }
 
-static void paths_come_back(void **state ATTR_UNUSED)
+static void paths_come_back(void **)
 {
 	char buf[32];
 	uint64_t id;
@@ -399,7 +399,7 @@ static void paths_come_back(void **state ATTR_UNUSED)
 	assert_int_equal(namespace_path(t.ns, id, buf, sizeof(buf)), -ESTALE);
 }
 
-static void a_retry_is_applied_once(void **state ATTR_UNUSED)
+static void a_retry_is_applied_once(void **)
 {
 	struct namespace_totals totals;
 
@@ -426,7 +426,7 @@ static void a_retry_is_applied_once(void **state ATTR_UNUSED)
 	assert_int_equal(totals.mounts, 1);
 }
 
-static void the_last_clients_and_results_are_known(void **state ATTR_UNUSED)
+static void the_last_clients_and_results_are_known(void **)
 {
 	t.client = 1;
 	for (t.sequence = 1; t.sequence <= 200; t.sequence++)
@@ -450,7 +450,7 @@ static void the_last_clients_and_results_are_known(void **state ATTR_UNUSED)
 	namespace_check(t.ns);
 }
 
-static void ids_are_never_given_twice(void **state ATTR_UNUSED)
+static void ids_are_never_given_twice(void **)
 {
 	char name[8] = "f";
 	uint64_t first, id;
@@ -472,7 +472,7 @@ static void ids_are_never_given_twice(void **state ATTR_UNUSED)
 			 -ESTALE);
 }
 
-static void a_full_arena_refuses_until_it_is_larger(void **state ATTR_UNUSED)
+static void a_full_arena_refuses_until_it_is_larger(void **)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
 	struct found found[1000];
@@ -506,7 +506,7 @@ static void a_full_arena_refuses_until_it_is_larger(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, 0);
 }
 
-static void no_more_files_are_learned_than_have_slots(void **state ATTR_UNUSED)
+static void no_more_files_are_learned_than_have_slots(void **)
 {
 	uint32_t was;
 
@@ -519,7 +519,7 @@ static void no_more_files_are_learned_than_have_slots(void **state ATTR_UNUSED)
 	tree_learn(&t, "/m", false, false, 0, "f");
 }
 
-static void damaged_images_are_refused(void **state ATTR_UNUSED)
+static void damaged_images_are_refused(void **)
 {
 	const void *image;
 	size_t len;
@@ -546,7 +546,7 @@ static void damaged_images_are_refused(void **state ATTR_UNUSED)
 }
 
 /* Format 2, which release 0.1.0 wrote, has each version as it is. */
-static void an_image_of_the_format_before_is_read(void **state ATTR_UNUSED)
+static void an_image_of_the_format_before_is_read(void **)
 {
 	const void *image;
 	size_t len;
@@ -568,7 +568,7 @@ static void an_image_of_the_format_before_is_read(void **state ATTR_UNUSED)
 }
 
 /* What the README of the namespace promises: at most 100 bytes a file. */
-static void a_file_takes_less_than_100_bytes(void **state ATTR_UNUSED)
+static void a_file_takes_less_than_100_bytes(void **)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
 	struct found found[1000];

@@ -14,13 +14,13 @@
 
 static struct tree t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -48,7 +48,7 @@ static void end(uint64_t id, const char *error, int want)
 	tree_apply(&t, &r, want);
 }
 
-static void jobs_run_and_end(void **state ATTR_UNUSED)
+static void jobs_run_and_end(void **)
 {
 	struct job_info j;
 
@@ -83,7 +83,7 @@ static uint64_t change(void)
 }
 
 /* Otherwise every job would make mountpoints revalidate all names. */
-static void a_job_does_not_change_the_tree(void **state ATTR_UNUSED)
+static void a_job_does_not_change_the_tree(void **)
 {
 	const uint64_t before = change();
 
@@ -93,7 +93,7 @@ static void a_job_does_not_change_the_tree(void **state ATTR_UNUSED)
 	assert_true(change() > before);
 }
 
-static void a_job_keeps_its_paths_until_it_ends(void **state ATTR_UNUSED)
+static void a_job_keeps_its_paths_until_it_ends(void **)
 {
 	const schema_bytes paths[] = { { "/a", 2 }, { "/bb/c", 5 } };
 	struct journal_record r = { .type = JOURNAL_job };
@@ -124,7 +124,7 @@ static void a_job_keeps_its_paths_until_it_ends(void **state ATTR_UNUSED)
 }
 
 /* The options outlast the end of the job, until it leaves the history. */
-static void a_load_keeps_its_options(void **state ATTR_UNUSED)
+static void a_load_keeps_its_options(void **)
 {
 	struct journal_record r = { .type = JOURNAL_job };
 	struct job_info j;
@@ -160,7 +160,7 @@ static void a_load_keeps_its_options(void **state ATTR_UNUSED)
 	namespace_check(t.ns);
 }
 
-static void a_job_of_too_many_paths_is_refused(void **state ATTR_UNUSED)
+static void a_job_of_too_many_paths_is_refused(void **)
 {
 	struct journal_record r = { .type = JOURNAL_job };
 	static schema_bytes paths[600];
@@ -181,7 +181,7 @@ static void a_job_of_too_many_paths_is_refused(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, -EINVAL);
 }
 
-static void the_last_ended_jobs_are_kept(void **state ATTR_UNUSED)
+static void the_last_ended_jobs_are_kept(void **)
 {
 	struct job_info j;
 	uint64_t id;
@@ -199,7 +199,7 @@ static void the_last_ended_jobs_are_kept(void **state ATTR_UNUSED)
 	assert_int_equal(j.id, 3);
 }
 
-static void a_worker_keeps_its_id(void **state ATTR_UNUSED)
+static void a_worker_keeps_its_id(void **)
 {
 	struct journal_record r = { .type = JOURNAL_worker };
 
@@ -219,7 +219,7 @@ static void a_worker_keeps_its_id(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, -EINVAL);
 }
 
-static void a_decommissioned_worker_stays_so(void **state ATTR_UNUSED)
+static void a_decommissioned_worker_stays_so(void **)
 {
 	struct journal_record worker = { .type = JOURNAL_worker };
 	struct journal_record r = { .type = JOURNAL_decommission };
@@ -249,7 +249,7 @@ static uint32_t join(uint64_t node)
 	return (uint32_t)t.res.id;
 }
 
-static void the_ids_forgotten_longest_are_reused(void **state ATTR_UNUSED)
+static void the_ids_forgotten_longest_are_reused(void **)
 {
 	const uint32_t cycle = WORKER_IDS_RESERVED + 1;
 	struct journal_record r = { .type = JOURNAL_worker };

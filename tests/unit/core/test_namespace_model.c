@@ -377,7 +377,7 @@ static void step(void)
 		do_learn();
 }
 
-static void the_tree_is_the_model(void **state ATTR_UNUSED)
+static void the_tree_is_the_model(void **)
 {
 	unsigned steps = 120000, i;
 	const char *s;

@@ -11,7 +11,7 @@ static const struct ownership file = { S_IFREG | 0666, ANN, STAFF },
 			      plain_dir = { S_IFDIR | 0777, ANN, STAFF },
 			      sticky_dir = { S_IFDIR | 01777, ANN, STAFF };
 
-static void a_sticky_directory_protects_its_entries(void **state ATTR_UNUSED)
+static void a_sticky_directory_protects_its_entries(void **)
 {
 	assert_true(ownership_may_unlink(EVE, plain_dir, BOB));
 	assert_false(ownership_may_unlink(EVE, sticky_dir, BOB));
@@ -19,7 +19,7 @@ static void a_sticky_directory_protects_its_entries(void **state ATTR_UNUSED)
 	assert_true(ownership_may_unlink(ANN, sticky_dir, BOB));
 }
 
-static void a_sticky_directory_protects_its_xattrs(void **state ATTR_UNUSED)
+static void a_sticky_directory_protects_its_xattrs(void **)
 {
 	const struct ownership sticky_file = { S_IFREG | 01666, ANN, STAFF };
 
@@ -29,7 +29,7 @@ static void a_sticky_directory_protects_its_xattrs(void **state ATTR_UNUSED)
 	assert_true(ownership_may_set_user_xattr(BOB, sticky_file));
 }
 
-static void only_the_owner_changes_attributes(void **state ATTR_UNUSED)
+static void only_the_owner_changes_attributes(void **)
 {
 	static const struct {
 		uint32_t user;
@@ -57,14 +57,14 @@ static void only_the_owner_changes_attributes(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_write_clears_the_set_id_bits(void **state ATTR_UNUSED)
+static void a_write_clears_the_set_id_bits(void **)
 {
 	assert_int_equal(ownership_mode_after_write(06775, true), 0775);
 	assert_int_equal(ownership_mode_after_write(06664, false), 0664);
 	assert_int_equal(ownership_mode_after_write(06664, true), 02664);
 }
 
-static void a_new_file_does_not_run_as_a_foreign_group(void **state ATTR_UNUSED)
+static void a_new_file_does_not_run_as_a_foreign_group(void **)
 {
 	const struct ownership dir = { S_IFDIR | 02777, ANN, STAFF };
 

@@ -13,7 +13,7 @@ static struct bypass_open o;
 static bool in_order;
 
 /* A job whose memory holds 100 shards. */
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&b, 0, sizeof(b));
 	o = (struct bypass_open){
@@ -23,7 +23,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
@@ -45,7 +45,7 @@ static unsigned epoch(uint64_t first, unsigned n, uint64_t step)
 	return direct;
 }
 
-static void only_data_beyond_memory_is_direct(void **state ATTR_UNUSED)
+static void only_data_beyond_memory_is_direct(void **)
 {
 	assert_int_equal(epoch(1, 90, 32 * KIB) + epoch(1, 90, 32 * KIB), 0);
 	assert_int_equal(epoch(1000, 300, 32 * KIB), 300);
@@ -54,7 +54,7 @@ static void only_data_beyond_memory_is_direct(void **state ATTR_UNUSED)
 	assert_int_equal(epoch(1, 90, 32 * KIB), 0);
 }
 
-static void other_and_later_jobs_start_cached(void **state ATTR_UNUSED)
+static void other_and_later_jobs_start_cached(void **)
 {
 	assert_int_equal(epoch(1, 300, SHARD), 200);
 	o.job = 2;
@@ -64,7 +64,7 @@ static void other_and_later_jobs_start_cached(void **state ATTR_UNUSED)
 	assert_int_equal(epoch(2000, 90, SHARD), 0);
 }
 
-static void short_and_random_reads_stay_cached(void **state ATTR_UNUSED)
+static void short_and_random_reads_stay_cached(void **)
 {
 	assert_in_range(epoch(1, 1000, 8 * KIB), 1, 60);
 	in_order = false;
@@ -97,7 +97,7 @@ static unsigned draw(unsigned set, unsigned n, unsigned parts)
 	return (direct * 100 + n - 1) / n;
 }
 
-static void small_files_are_direct_if_hits_are_rare(void **state ATTR_UNUSED)
+static void small_files_are_direct_if_hits_are_rare(void **)
 {
 	assert_int_equal(draw(FITTING, 3 * FITTING, 1), 0);
 	assert_int_equal(draw(2 * FITTING, 3 * FITTING, 1), 0);
@@ -108,7 +108,7 @@ static void small_files_are_direct_if_hits_are_rare(void **state ATTR_UNUSED)
 	assert_int_equal(draw(FITTING / 2, FITTING, 1), 0);
 }
 
-static void small_files_read_in_parts_stay_cached(void **state ATTR_UNUSED)
+static void small_files_read_in_parts_stay_cached(void **)
 {
 	assert_int_equal(draw(20 * FITTING, 4 * FITTING, 2), 1);
 }

@@ -30,7 +30,7 @@ static void assert_follows(const char *path, const char *target, int code,
 	free(w.path);
 }
 
-static void a_target_takes_the_place_of_the_link(void **state ATTR_UNUSED)
+static void a_target_takes_the_place_of_the_link(void **)
 {
 	assert_follows("/a/l", "f", 0, "/a/f");
 	assert_follows("/l", "a/b", 0, "/a/b");
@@ -39,7 +39,7 @@ static void a_target_takes_the_place_of_the_link(void **state ATTR_UNUSED)
 	assert_follows("/a/l", "", -ENOENT, "/a/l");
 }
 
-static void a_link_cannot_leave_the_namespace(void **state ATTR_UNUSED)
+static void a_link_cannot_leave_the_namespace(void **)
 {
 	assert_follows("/a/b/l", "../f", 0, "/a/f");
 	assert_follows("/a/b/l", "../..", 0, "/");
@@ -58,7 +58,7 @@ static void assert_goes_up(struct path_walk *w, const char *expected)
 	assert_string_equal(w->path, expected);
 }
 
-static void dotdot_waits_for_the_name_before_it(void **state ATTR_UNUSED)
+static void dotdot_waits_for_the_name_before_it(void **)
 {
 	char path[] = "/a/..b/../../c/../..", other[] = "/a/..";
 	struct path_walk w;
@@ -75,7 +75,7 @@ static void dotdot_waits_for_the_name_before_it(void **state ATTR_UNUSED)
 	assert_true(path_walk_at_end(&w));
 }
 
-static void names_are_resolved_in_order(void **state ATTR_UNUSED)
+static void names_are_resolved_in_order(void **)
 {
 	char path[] = "//a/./bc/d/";
 	struct path_walk w;
@@ -126,7 +126,7 @@ static void assert_same_as_linux(const char *path)
 	free(w.path);
 }
 
-static void results_are_those_of_linux(void **state ATTR_UNUSED)
+static void results_are_those_of_linux(void **)
 {
 	static const char *const targets[] = {
 		"f",      "f/",      "f/.",     "f/..",       "d",
@@ -154,7 +154,7 @@ static void results_are_those_of_linux(void **state ATTR_UNUSED)
 		     rmdir(dir));
 }
 
-static void forty_links_are_followed(void **state ATTR_UNUSED)
+static void forty_links_are_followed(void **)
 {
 	struct path_walk w;
 

@@ -24,7 +24,7 @@ static struct block_id block(unsigned i)
 				  .index = i % 3 };
 }
 
-static void the_order_of_the_array_does_not_matter(void **state ATTR_UNUSED)
+static void the_order_of_the_array_does_not_matter(void **)
 {
 	struct placement_worker p[4];
 	struct worker_set other = { .workers = p, .n = 4 };
@@ -54,7 +54,7 @@ static void the_order_of_the_array_does_not_matter(void **state ATTR_UNUSED)
 	}
 }
 
-static void shares_are_those_of_the_weights(void **state ATTR_UNUSED)
+static void shares_are_those_of_the_weights(void **)
 {
 	unsigned got[5] = { 0 }, i, want;
 
@@ -67,7 +67,7 @@ static void shares_are_those_of_the_weights(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_worker_that_goes_moves_only_its_share(void **state ATTR_UNUSED)
+static void a_worker_that_goes_moves_only_its_share(void **)
 {
 	const struct worker_set three = { .workers = four + 1, .n = 3 };
 	unsigned i, moved = 0;
@@ -86,7 +86,7 @@ static void a_worker_that_goes_moves_only_its_share(void **state ATTR_UNUSED)
 	assert_in_range(moved, BLOCKS / 9, BLOCKS / 7);
 }
 
-static void more_weight_only_attracts(void **state ATTR_UNUSED)
+static void more_weight_only_attracts(void **)
 {
 	struct placement_worker p[4];
 	const struct worker_set grown = { .workers = p, .n = 4 };
@@ -105,7 +105,7 @@ static void more_weight_only_attracts(void **state ATTR_UNUSED)
 	assert_in_range(moved, BLOCKS / 12, BLOCKS / 9); /* 2/9 - 1/8 */
 }
 
-static void without_weight_there_is_no_block(void **state ATTR_UNUSED)
+static void without_weight_there_is_no_block(void **)
 {
 	const struct placement_worker idle[] = { { .id = 5 },
 						 { .id = 6, .weight = 1 } };
@@ -120,7 +120,7 @@ static void without_weight_there_is_no_block(void **state ATTR_UNUSED)
 	assert_int_equal(placement_order(&one, block(1), out, 0), 0);
 }
 
-static void the_best_few_are_the_head_of_all(void **state ATTR_UNUSED)
+static void the_best_few_are_the_head_of_all(void **)
 {
 	struct placement_worker many[300];
 	const struct worker_set big = { .workers = many, .n = 300 };
@@ -142,7 +142,7 @@ static void the_best_few_are_the_head_of_all(void **state ATTR_UNUSED)
 
 /* Hosts of all releases must agree: these never change.  They were computed
  * apart, in floating point. */
-static void golden_picks(void **state ATTR_UNUSED)
+static void golden_picks(void **)
 {
 	static const uint32_t homes[32] = { 1, 2, 4, 2, 3, 4, 2, 1, 2, 4, 2,
 					    2, 4, 3, 3, 4, 2, 3, 1, 2, 1, 4,
@@ -256,7 +256,7 @@ static uint64_t weight_of_kind(unsigned kind, struct block_id b, uint32_t id)
 	}
 }
 
-static void each_implementation_keeps_the_mapping(void **state ATTR_UNUSED)
+static void each_implementation_keeps_the_mapping(void **)
 {
 	static struct placement_worker w[MOST];
 
@@ -278,7 +278,7 @@ static void each_implementation_keeps_the_mapping(void **state ATTR_UNUSED)
 	}
 }
 
-static void replicas_spread_evenly_over_zones(void **state ATTR_UNUSED)
+static void replicas_spread_evenly_over_zones(void **)
 {
 	enum { N = 1000, EACH = 30 };
 	static struct placement_worker w[N];

@@ -18,7 +18,7 @@ static uint64_t id_of(uint64_t set, uint64_t dir, uint64_t file)
 	return set << 56 | dir << 28 | file;
 }
 
-static int compare(struct preload_policy *p ATTR_UNUSED, uint64_t a, uint64_t b)
+static int compare(struct preload_policy *, uint64_t a, uint64_t b)
 {
 	return (a > b) - (a < b);
 }
@@ -111,7 +111,7 @@ static void shuffle(unsigned sets)
 	assert_non_null(started);
 }
 
-static void any_layout_starts_at_two_percent(void **state ATTR_UNUSED)
+static void any_layout_starts_at_two_percent(void **)
 {
 	static const unsigned dirs[] = { 1, 4, 10, 100, 5000 };
 
@@ -123,14 +123,14 @@ static void any_layout_starts_at_two_percent(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_small_tree_needs_64_misses(void **state ATTR_UNUSED)
+static void a_small_tree_needs_64_misses(void **)
 {
 	begin(1, 500, KIB);
 	shuffle(1);
 	assert_int_equal(started->misses, 64);
 }
 
-static void scans_start_nothing(void **state ATTR_UNUSED)
+static void scans_start_nothing(void **)
 {
 	begin(20, 100, KIB);
 	for (unsigned i = 0; i < 2000; i++)
@@ -147,7 +147,7 @@ static void scans_start_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(surveyed, 0);
 }
 
-static void two_jobs_get_a_preload_each(void **state ATTR_UNUSED)
+static void two_jobs_get_a_preload_each(void **)
 {
 	begin(10, 100, KIB);
 	shuffle(2);
@@ -157,7 +157,7 @@ static void two_jobs_get_a_preload_each(void **state ATTR_UNUSED)
 	assert_int_equal(preload_credit(preload_find(&policy, MOUNT)), 0);
 }
 
-static void unread_siblings_are_left_out(void **state ATTR_UNUSED)
+static void unread_siblings_are_left_out(void **)
 {
 	begin(10, 100, KIB);
 	shuffle(3);
@@ -166,7 +166,7 @@ static void unread_siblings_are_left_out(void **state ATTR_UNUSED)
 	assert_false(preload_includes(&policy, MOUNT, id_of(4, 0, 0)));
 }
 
-static void large_files_start_only_if_read_at_random(void **state ATTR_UNUSED)
+static void large_files_start_only_if_read_at_random(void **)
 {
 	for (unsigned files = 1; files <= 8; files *= 8) {
 		const unsigned records = 6400 / files;
@@ -199,7 +199,7 @@ static unsigned faults_until_start(unsigned file, unsigned limit)
 	return n;
 }
 
-static void a_shorter_file_needs_fewer_misses(void **state ATTR_UNUSED)
+static void a_shorter_file_needs_fewer_misses(void **)
 {
 	static const struct {
 		unsigned mib, misses;
@@ -211,7 +211,7 @@ static void a_shorter_file_needs_fewer_misses(void **state ATTR_UNUSED)
 	}
 }
 
-static void samples_of_many_shards_start_nothing(void **state ATTR_UNUSED)
+static void samples_of_many_shards_start_nothing(void **)
 {
 	begin(1, 1000, 64 * KIB * KIB);
 	for (unsigned i = 0; i < 100; i++)
@@ -222,7 +222,7 @@ static void samples_of_many_shards_start_nothing(void **state ATTR_UNUSED)
 	assert_null(started);
 }
 
-static void credit_follows_the_distinct_bytes(void **state ATTR_UNUSED)
+static void credit_follows_the_distinct_bytes(void **)
 {
 	uint64_t credit;
 
@@ -244,7 +244,7 @@ static void credit_follows_the_distinct_bytes(void **state ATTR_UNUSED)
 			 (struct preload_read){ .is_hit = true, .bytes = 7 }));
 }
 
-static void a_huge_tree_costs_little(void **state ATTR_UNUSED)
+static void a_huge_tree_costs_little(void **)
 {
 	const struct preload_read read = { .bytes = KIB, .is_miss = true };
 
@@ -262,7 +262,7 @@ static void a_huge_tree_costs_little(void **state ATTR_UNUSED)
 	assert_int_equal(policy.nodes.used, 4);
 }
 
-static void one_column_starts_nothing(void **state ATTR_UNUSED)
+static void one_column_starts_nothing(void **)
 {
 	const uint64_t chunk = 160 * KIB, footer = 64 * KIB;
 
@@ -276,7 +276,7 @@ static void one_column_starts_nothing(void **state ATTR_UNUSED)
 	assert_null(started);
 }
 
-static void videos_do_not_pay_for_frames(void **state ATTR_UNUSED)
+static void videos_do_not_pay_for_frames(void **)
 {
 	begin(1, 500, 2048 * KIB);
 	shuffle(1);

@@ -19,14 +19,14 @@
 static struct tree t;
 static uint64_t longest_us; /* the duration of the slowest command */
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, UINT64_C(1) << 30);
 	longest_us = 0;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -126,7 +126,7 @@ static size_t reclaim_all(uint32_t slice)
 	return stale;
 }
 
-static void a_large_directory_is_gone_at_once(void **state ATTR_UNUSED)
+static void a_large_directory_is_gone_at_once(void **)
 {
 	struct inode_view v;
 	char path[32];
@@ -163,7 +163,7 @@ static void a_large_directory_is_gone_at_once(void **state ATTR_UNUSED)
 }
 
 /* The mount point itself stays, because it is the root. */
-static void files_of_a_root_that_is_unmounted_are_gone(void **state ATTR_UNUSED)
+static void files_of_a_root_that_is_unmounted_are_gone(void **)
 {
 	struct inode_view v;
 	uint64_t id;
@@ -182,8 +182,7 @@ static void files_of_a_root_that_is_unmounted_are_gone(void **state ATTR_UNUSED)
 }
 
 /* Replaying an older release's journal must assign the same ids. */
-static void all_is_freed_at_once_before_the_first_slice(
-	void **state ATTR_UNUSED)
+static void all_is_freed_at_once_before_the_first_slice(void **)
 {
 	tree_mount(&t, "/m", "s3://x", 0);
 	learn_many("/m", MANY);
@@ -222,7 +221,7 @@ static uint64_t remove_a_million_files(void)
 	return longest_us;
 }
 
-static void no_command_on_a_million_files_takes_long(void **state ATTR_UNUSED)
+static void no_command_on_a_million_files_takes_long(void **)
 {
 	assert_true(measures_below(10000, remove_a_million_files));
 }

@@ -14,7 +14,7 @@ static uint64_t epoch(struct refetches *r, uint64_t files, uint64_t pages,
 	return repeats;
 }
 
-static void only_later_epochs_repeat_at_any_size(void **state ATTR_UNUSED)
+static void only_later_epochs_repeat_at_any_size(void **)
 {
 	static const uint64_t shapes[][2] = {
 		{ 10, 1 }, { 1000000, 1 }, { 1, 1000000 }, { 1000, 1000 }
@@ -33,7 +33,7 @@ static void only_later_epochs_repeat_at_any_size(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_thin_sample_starts_anew(void **state ATTR_UNUSED)
+static void a_thin_sample_starts_anew(void **)
 {
 	struct refetches r = { 0 };
 

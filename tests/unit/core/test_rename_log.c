@@ -39,7 +39,7 @@ static void move(const char *from, const char *to)
 	tree_apply(&t, &r, 0);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	create("/other", S_IFREG);
@@ -51,13 +51,13 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tree_close(&t);
 	return 0;
 }
 
-static void on_renamed(void *count, uint64_t ino ATTR_UNUSED)
+static void on_renamed(void *count, uint64_t)
 {
 	++*(int *)count;
 }
@@ -81,7 +81,7 @@ static void overwrite_the_log(void)
 	}
 }
 
-static void only_entries_that_stay_in_the_tree_count(void **state ATTR_UNUSED)
+static void only_entries_that_stay_in_the_tree_count(void **)
 {
 	const struct rename_cursor c = rename_log_now(t.ns);
 
@@ -96,7 +96,7 @@ static void only_entries_that_stay_in_the_tree_count(void **state ATTR_UNUSED)
 	assert_int_equal(renames_in_tree(c), 2);
 }
 
-static void a_gap_is_reported(void **state ATTR_UNUSED)
+static void a_gap_is_reported(void **)
 {
 	struct rename_cursor c = rename_log_now(t.ns);
 
@@ -132,12 +132,12 @@ static void walk_with_renames(bool gap)
 	entry_set_clear(&met);
 }
 
-static void a_subtree_walk_meets_renamed_entries(void **state ATTR_UNUSED)
+static void a_subtree_walk_meets_renamed_entries(void **)
 {
 	walk_with_renames(false);
 }
 
-static void a_subtree_walk_restarts_after_a_gap(void **state ATTR_UNUSED)
+static void a_subtree_walk_restarts_after_a_gap(void **)
 {
 	walk_with_renames(true);
 }

@@ -249,15 +249,15 @@ static void lose_to_an_uncaching(void)
 	APPLY(0, remove, at("/m/f"), REMOVE_FILE, true);
 }
 
-#define LOSS_TEST(name, lose)                      \
-	static void name(void **state ATTR_UNUSED) \
-	{                                          \
-		prepare_private_file();            \
-		lose();                            \
-		namespace_check(t.ns);             \
-		tree_reopen(&t, TREE_ARENA);       \
-		learn(object("f", "2"));           \
-		assert_private("/m/f");            \
+#define LOSS_TEST(name, lose)                \
+	static void name(void **)            \
+	{                                    \
+		prepare_private_file();      \
+		lose();                      \
+		namespace_check(t.ns);       \
+		tree_reopen(&t, TREE_ARENA); \
+		learn(object("f", "2"));     \
+		assert_private("/m/f");      \
 	}
 
 LOSS_TEST(permissions_outlive_a_mark, lose_to_a_mark)
@@ -268,7 +268,7 @@ LOSS_TEST(permissions_outlive_a_kept_file, lose_to_a_keep)
 LOSS_TEST(permissions_outlive_an_uncaching, lose_to_an_uncaching)
 
 /* The ACL is lost, so nobody may have what it has denied to one user. */
-static void a_refused_removal_opens_no_file(void **state ATTR_UNUSED)
+static void a_refused_removal_opens_no_file(void **)
 {
 	prepare_private_file();
 	remove_entry("/m/f", REMOVE_FILE, 0);
@@ -279,7 +279,7 @@ static void a_refused_removal_opens_no_file(void **state ATTR_UNUSED)
 	assert_access("/m/f", 7, 8, 0600);
 }
 
-static void a_dropped_removal_opens_no_file(void **state ATTR_UNUSED)
+static void a_dropped_removal_opens_no_file(void **)
 {
 	prepare_private_file();
 	remove_entry("/m/f", REMOVE_FILE, 0);
@@ -330,7 +330,7 @@ static void a_directory_comes_back_closed(void **state)
 }
 
 /* The removals of its directories succeed, but leave them. */
-static void a_file_of_a_removed_tree_comes_back_closed(void **state ATTR_UNUSED)
+static void a_file_of_a_removed_tree_comes_back_closed(void **)
 {
 	learn_tree();
 	make_private("/m/top/sub");
@@ -350,7 +350,7 @@ static void a_file_of_a_removed_tree_comes_back_closed(void **state ATTR_UNUSED)
 	assert_access("/m/top/sub/f", 7, 8, 0750);
 }
 
-static void a_listing_without_the_object_ends_them(void **state ATTR_UNUSED)
+static void a_listing_without_the_object_ends_them(void **)
 {
 	prepare_private_file();
 	lose_to_a_drop();
@@ -359,7 +359,7 @@ static void a_listing_without_the_object_ends_them(void **state ATTR_UNUSED)
 	assert_public("/m/f");
 }
 
-static void a_stored_file_of_the_name_ends_them(void **state ATTR_UNUSED)
+static void a_stored_file_of_the_name_ends_them(void **)
 {
 	prepare_private_file();
 	lose_to_a_mark();
@@ -371,7 +371,7 @@ static void a_stored_file_of_the_name_ends_them(void **state ATTR_UNUSED)
 	assert_public("/m/f");
 }
 
-static void a_reset_ends_them(void **state ATTR_UNUSED)
+static void a_reset_ends_them(void **)
 {
 	prepare_private_file();
 	lose_to_a_mark();
@@ -381,7 +381,7 @@ static void a_reset_ends_them(void **state ATTR_UNUSED)
 	assert_public("/m/f");
 }
 
-static void a_failed_exclusive_creation_passes_nothing(void **state ATTR_UNUSED)
+static void a_failed_exclusive_creation_passes_nothing(void **)
 {
 	APPLY(0, create, .at = at("/m/lock"), .mode = S_IFREG | 0666, .uid = 7,
 	      .writing = true, .exclusive = true);
@@ -391,7 +391,7 @@ static void a_failed_exclusive_creation_passes_nothing(void **state ATTR_UNUSED)
 }
 
 /* The upload has the same bytes, and so the same ETag. */
-static void an_object_may_lose_only_its_metadata(void **state ATTR_UNUSED)
+static void an_object_may_lose_only_its_metadata(void **)
 {
 	play(BY_CREATING | IN_METADATA);
 	learn(object("g", "1"));
@@ -399,7 +399,7 @@ static void an_object_may_lose_only_its_metadata(void **state ATTR_UNUSED)
 }
 
 /* Another writer has copied the object onto itself with a new mode. */
-static void stored_permissions_win_after_a_mark(void **state ATTR_UNUSED)
+static void stored_permissions_win_after_a_mark(void **)
 {
 	const schema_bytes name = bytes("g");
 	struct found f = object("g", "1");
@@ -413,7 +413,7 @@ static void stored_permissions_win_after_a_mark(void **state ATTR_UNUSED)
 	assert_access("/m/g", MOUNT_ID, MOUNT_ID, 0600);
 }
 
-static void stored_permissions_outlive_a_mark(void **state ATTR_UNUSED)
+static void stored_permissions_outlive_a_mark(void **)
 {
 	const schema_bytes name = bytes("g");
 
@@ -426,7 +426,7 @@ static void stored_permissions_outlive_a_mark(void **state ATTR_UNUSED)
 
 /* ---- other entries ---- */
 
-static void older_formats_apply_the_record_as_ever(void **state ATTR_UNUSED)
+static void older_formats_apply_the_record_as_ever(void **)
 {
 	tree_finalize(&t, FORMAT_0_7);
 	make_private("/m/f");
@@ -435,7 +435,7 @@ static void older_formats_apply_the_record_as_ever(void **state ATTR_UNUSED)
 	assert_access("/m/f", MOUNT_ID, MOUNT_ID, 0644);
 }
 
-static void the_permissions_of_a_storage_win(void **state ATTR_UNUSED)
+static void the_permissions_of_a_storage_win(void **)
 {
 	struct found f = object("f", "2");
 
@@ -447,7 +447,7 @@ static void the_permissions_of_a_storage_win(void **state ATTR_UNUSED)
 }
 
 /* HDFS has no owners of the mount's, but can deny an object to others. */
-static void a_private_object_stays_private(void **state ATTR_UNUSED)
+static void a_private_object_stays_private(void **)
 {
 	struct found f = object("f", "2");
 
@@ -458,7 +458,7 @@ static void a_private_object_stays_private(void **state ATTR_UNUSED)
 	assert_null(xattr_of("/m/f", ACL_ACCESS_NAME).ptr);
 }
 
-static void a_link_does_not_open_a_file_to_all(void **state ATTR_UNUSED)
+static void a_link_does_not_open_a_file_to_all(void **)
 {
 	create("/m/l", S_IFLNK | 0777, 0);
 	persist_with(0);
@@ -467,8 +467,7 @@ static void a_link_does_not_open_a_file_to_all(void **state ATTR_UNUSED)
 }
 
 /* The rename finds an object of the same length, but of another version. */
-static void a_rename_that_finds_another_object_clears_set_id(
-	void **state ATTR_UNUSED)
+static void a_rename_that_finds_another_object_clears_set_id(void **)
 {
 	make_private("/m/f");
 	persist_all();
@@ -479,7 +478,7 @@ static void a_rename_that_finds_another_object_clears_set_id(
 	assert_access("/m/g", 7, 8, 0750);
 }
 
-static void other_entries_follow_the_mount(void **state ATTR_UNUSED)
+static void other_entries_follow_the_mount(void **)
 {
 	struct found file = object("f", "2"), dir = object("d", "");
 

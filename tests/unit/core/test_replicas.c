@@ -12,7 +12,7 @@
 
 /* ---- heat ---- */
 
-static void heat_halves_and_is_gone(void **state ATTR_UNUSED)
+static void heat_halves_and_is_gone(void **)
 {
 	struct replicas_heat h = { 0 };
 	unsigned last = 1000, now;
@@ -35,7 +35,7 @@ static void heat_halves_and_is_gone(void **state ATTR_UNUSED)
 }
 
 /* All ranks of a job read the same file once, at the same time. */
-static void a_finished_burst_adds_no_replica(void **state ATTR_UNUSED)
+static void a_finished_burst_adds_no_replica(void **)
 {
 	struct replicas_block b = { .copies = 1, .live = 100, .waits = 50 };
 	struct replicas_heat h = { 0 };
@@ -51,7 +51,7 @@ static void a_finished_burst_adds_no_replica(void **state ATTR_UNUSED)
 }
 
 /* One reader never makes a block hot, however much it reads. */
-static void one_reader_adds_no_replica(void **state ATTR_UNUSED)
+static void one_reader_adds_no_replica(void **)
 {
 	struct replicas_block b = { .copies = 1, .live = 100, .waits = 50 };
 	struct replicas_heat h = { 0 };
@@ -76,7 +76,7 @@ static void one_reader_adds_no_replica(void **state ATTR_UNUSED)
 	assert_int_equal(why, REPLICAS_WAITS);
 }
 
-static void policies_limit_the_replicas(void **state ATTR_UNUSED)
+static void policies_limit_the_replicas(void **)
 {
 	struct replicas_block b = {
 		.copies = 1, .live = 8, .max = 3, .heat = 9000, .waits = 100
@@ -263,7 +263,7 @@ static void sim_begin(void)
 		sim.thinks_until[i] = sim.now_ms + 1 + draw(1000);
 }
 
-static void a_hot_block_soon_has_enough_replicas(void **state ATTR_UNUSED)
+static void a_hot_block_soon_has_enough_replicas(void **)
 {
 	unsigned one, all, seconds, enough = 0;
 
@@ -300,7 +300,7 @@ static void a_hot_block_soon_has_enough_replicas(void **state ATTR_UNUSED)
 }
 
 /* Covers all loads from zero to overload. */
-static void a_load_that_stays_the_same_moves_nothing(void **state ATTR_UNUSED)
+static void a_load_that_stays_the_same_moves_nothing(void **)
 {
 	unsigned clients, most = 0;
 

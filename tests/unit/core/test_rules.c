@@ -17,7 +17,7 @@
 
 static struct tree t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, UINT64_C(1) << 30);
 	tree_mount(&t, "/s3", "s3://bucket", 0);
@@ -27,7 +27,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -74,8 +74,7 @@ static void create(const char *path, bool dir)
 	tree_apply(&t, &r, 0);
 }
 
-static void a_policy_covers_current_and_future_descendants(
-	void **state ATTR_UNUSED)
+static void a_policy_covers_current_and_future_descendants(void **)
 {
 	pin("/s3/a", true);
 	assert_true(is_pinned("/s3/a"));
@@ -86,7 +85,7 @@ static void a_policy_covers_current_and_future_descendants(
 	assert_true(is_pinned("/s3/a/c/new"));
 }
 
-static void the_most_specific_policy_wins(void **state ATTR_UNUSED)
+static void the_most_specific_policy_wins(void **)
 {
 	pin("/s3", true);
 	pin("/s3/a", false);
@@ -154,18 +153,18 @@ static void compare_pins(bool removes_exclusions)
 	}
 }
 
-static void an_unpin_removes_uncovered_exclusions(void **state ATTR_UNUSED)
+static void an_unpin_removes_uncovered_exclusions(void **)
 {
 	compare_pins(true);
 }
 
-static void exclusions_stay_in_the_previous_format(void **state ATTR_UNUSED)
+static void exclusions_stay_in_the_previous_format(void **)
 {
 	tree_finalize(&t, FORMAT_0_9);
 	compare_pins(false);
 }
 
-static void an_expired_pin_leaves_no_exclusion(void **state ATTR_UNUSED)
+static void an_expired_pin_leaves_no_exclusion(void **)
 {
 	struct journal_record r = { .type = JOURNAL_expire,
 				    .expire = { { "/s3", 3 }, 5 } };
@@ -180,7 +179,7 @@ static void an_expired_pin_leaves_no_exclusion(void **state ATTR_UNUSED)
 	assert_true(is_pinned("/s3/a/c/deep"));
 }
 
-static void a_cleared_policy_leaves_no_trace(void **state ATTR_UNUSED)
+static void a_cleared_policy_leaves_no_trace(void **)
 {
 	const uint64_t before = namespace_digest(t.ns);
 	struct namespace_totals totals;
@@ -202,7 +201,7 @@ static void a_cleared_policy_leaves_no_trace(void **state ATTR_UNUSED)
 	namespace_check(t.ns);
 }
 
-static void a_policy_reports_its_source(void **state ATTR_UNUSED)
+static void a_policy_reports_its_source(void **)
 {
 	uint64_t by[RULE_KINDS];
 
@@ -218,7 +217,7 @@ static void a_policy_reports_its_source(void **state ATTR_UNUSED)
 			 tree_id(&t, "/s3/a"));
 }
 
-static void a_policy_survives_a_file_that_vanishes(void **state ATTR_UNUSED)
+static void a_policy_survives_a_file_that_vanishes(void **)
 {
 	pin("/s3/a", true);
 	pin("/s3/a/file", false);
@@ -231,7 +230,7 @@ static void a_policy_survives_a_file_that_vanishes(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3/a/file"));
 }
 
-static void a_policy_on_a_missing_path_can_be_cleared(void **state ATTR_UNUSED)
+static void a_policy_on_a_missing_path_can_be_cleared(void **)
 {
 	pin("/s3/a/file", true);
 	tree_forget(&t, "/s3", "a", 0);
@@ -239,7 +238,7 @@ static void a_policy_on_a_missing_path_can_be_cleared(void **state ATTR_UNUSED)
 	say("/s3/a/file", GIVEN_PIN, (struct rules){ 0 }, -ENOENT);
 }
 
-static void policies_follow_renames_and_removals(void **state ATTR_UNUSED)
+static void policies_follow_renames_and_removals(void **)
 {
 	struct journal_record r = {
 		.type = JOURNAL_rename,
@@ -268,7 +267,7 @@ static void policies_follow_renames_and_removals(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/d/y"));
 }
 
-static void an_unmount_ends_the_rules_below(void **state ATTR_UNUSED)
+static void an_unmount_ends_the_rules_below(void **)
 {
 	pin("/s3", true);
 	pin("/s3/a/c", false);
@@ -278,7 +277,7 @@ static void an_unmount_ends_the_rules_below(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3"));
 }
 
-static void contradictory_policies_are_refused(void **state ATTR_UNUSED)
+static void contradictory_policies_are_refused(void **)
 {
 	say("/s3/a", GIVEN_MAX, (struct rules){ .max = 2 }, 0);
 	say("/s3/a", GIVEN_MIN, (struct rules){ .min = 3 }, -ERANGE);
@@ -324,7 +323,7 @@ static unsigned ended(uint64_t now_ms, struct ruled_path *last)
 	return n;
 }
 
-static void a_ttl_ends_with_the_pin_of_its_path(void **state ATTR_UNUSED)
+static void a_ttl_ends_with_the_pin_of_its_path(void **)
 {
 	struct ruled_path e;
 
@@ -342,7 +341,7 @@ static void a_ttl_ends_with_the_pin_of_its_path(void **state ATTR_UNUSED)
 	expire("/s3/a", 1000, -ENOENT);
 }
 
-static void a_deleting_ttl_removes_cache_only_entries(void **state ATTR_UNUSED)
+static void a_deleting_ttl_removes_cache_only_entries(void **)
 {
 	const struct rules r = { .ttl_end_ms = 5, .ttl_delete = true };
 
@@ -368,7 +367,7 @@ static void a_deleting_ttl_removes_cache_only_entries(void **state ATTR_UNUSED)
 	assert_int_not_equal(tree_id(&t, "/d/kept"), 0);
 }
 
-static void a_pin_is_found_above_and_below(void **state ATTR_UNUSED)
+static void a_pin_is_found_above_and_below(void **)
 {
 	char path[100];
 
@@ -385,7 +384,7 @@ static void a_pin_is_found_above_and_below(void **state ATTR_UNUSED)
 		namespace_has_pin(t.ns, tree_id(&t, "/s3/a/file"), path, 100));
 }
 
-static void rules_are_in_the_image(void **state ATTR_UNUSED)
+static void rules_are_in_the_image(void **)
 {
 	pin("/", true);
 	say("/s3/a", GIVEN_TTL, (struct rules){ .ttl_end_ms = 77 }, 0);
@@ -396,7 +395,7 @@ static void rules_are_in_the_image(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3/b"));
 }
 
-static void thousands_of_files_can_have_a_policy(void **state ATTR_UNUSED)
+static void thousands_of_files_can_have_a_policy(void **)
 {
 	char path[64];
 	int i;
@@ -474,7 +473,7 @@ static uint64_t walk_in_slices(void)
 	return longest;
 }
 
-static void no_slice_of_a_million_files_takes_long(void **state ATTR_UNUSED)
+static void no_slice_of_a_million_files_takes_long(void **)
 {
 	learn_many("/s3/a/c");
 	pin("/s3/a", true);

@@ -25,7 +25,7 @@ static int setup_scratch(void **state)
 	return 0;
 }
 
-static void no_record_creates_a_persist_operation(void **state ATTR_UNUSED)
+static void no_record_creates_a_persist_operation(void **)
 {
 	uint64_t ino;
 
@@ -47,7 +47,7 @@ static void no_record_creates_a_persist_operation(void **state ATTR_UNUSED)
 	assert_int_equal(persist_ops_totals(t.ns).made, 0);
 }
 
-static void stored_entries_and_other_mounts_are_safe(void **state ATTR_UNUSED)
+static void stored_entries_and_other_mounts_are_safe(void **)
 {
 	write_file("/s/x", 5);
 	create("/s/n", S_IFDIR | 0755, 0);
@@ -69,7 +69,7 @@ static void stored_entries_and_other_mounts_are_safe(void **state ATTR_UNUSED)
 	mount_scratch(0);
 }
 
-static void listings_keep_them(void **state ATTR_UNUSED)
+static void listings_keep_them(void **)
 {
 	write_file("/s/d/x", 5);
 	create("/s/n", S_IFDIR | 0755, 0);
@@ -82,7 +82,7 @@ static void listings_keep_them(void **state ATTR_UNUSED)
 	assert_int_equal(get("/s/d/x").length, 5);
 }
 
-static void a_reset_removes_only_them(void **state ATTR_UNUSED)
+static void a_reset_removes_only_them(void **)
 {
 	char path[32];
 

@@ -64,7 +64,7 @@ static const char *text_of(schema_bytes b, char buf[MODEL_PATH])
 	return buf;
 }
 
-static int setup_seen(void **state ATTR_UNUSED)
+static int setup_seen(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	APPLY(0, finalize_0_10);
@@ -341,12 +341,12 @@ static void run_seeds(bool has_rival)
 	}
 }
 
-static void a_lone_writer_meets_each_condition(void **state ATTR_UNUSED)
+static void a_lone_writer_meets_each_condition(void **)
 {
 	run_seeds(false);
 }
 
-static void no_unseen_object_is_destroyed(void **state ATTR_UNUSED)
+static void no_unseen_object_is_destroyed(void **)
 {
 	run_seeds(true);
 }
@@ -369,7 +369,7 @@ static const char *last_condition(void)
 	return c.kind == REQUIRES_ABSENT ? "absent" : text_of(c.version, text);
 }
 
-static void a_new_file_inherits_a_pending_removal(void **state ATTR_UNUSED)
+static void a_new_file_inherits_a_pending_removal(void **)
 {
 	remove_entry("/m/f", REMOVE_FILE, 0);
 	assert_string_equal(last_condition(), "1");
@@ -379,7 +379,7 @@ static void a_new_file_inherits_a_pending_removal(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "absent");
 }
 
-static void a_link_is_expected_afterwards(void **state ATTR_UNUSED)
+static void a_link_is_expected_afterwards(void **)
 {
 	remove_entry("/m/f", REMOVE_FILE, 0);
 	create("/m/f", S_IFLNK | 0777, 0);
@@ -398,7 +398,7 @@ static void a_link_is_expected_afterwards(void **state ATTR_UNUSED)
 }
 
 /* The repeated move finds no source, and so reports no version. */
-static void a_link_is_expected_after_a_lost_reply(void **state ATTR_UNUSED)
+static void a_link_is_expected_after_a_lost_reply(void **)
 {
 	create("/m/l", S_IFLNK | 0777, 0);
 	claim_all();
@@ -409,7 +409,7 @@ static void a_link_is_expected_after_a_lost_reply(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "link");
 }
 
-static void an_abandoned_link_may_have_arrived(void **state ATTR_UNUSED)
+static void an_abandoned_link_may_have_arrived(void **)
 {
 	struct persist_op_end end = { .result = PERSIST_OP_ABANDONED,
 				      .mode = S_IFLNK };
@@ -427,7 +427,7 @@ static void an_abandoned_link_may_have_arrived(void **state ATTR_UNUSED)
 	assert_true(persist_ops_seen(t.ns, &op, &c) && c.unsure);
 }
 
-static void a_moved_link_gets_a_conflict_name(void **state ATTR_UNUSED)
+static void a_moved_link_gets_a_conflict_name(void **)
 {
 	const struct object theirs = { .version = "9", .mode = S_IFREG };
 	struct persist_op_view op;
@@ -448,7 +448,7 @@ static void a_moved_link_gets_a_conflict_name(void **state ATTR_UNUSED)
 }
 
 /* The abandoned exclusive put cancels the second delete, but not the first. */
-static void a_cancelled_delete_hides_no_earlier_one(void **state ATTR_UNUSED)
+static void a_cancelled_delete_hides_no_earlier_one(void **)
 {
 	struct persist_op_end put = { .result = PERSIST_OP_ABANDONED };
 
@@ -464,7 +464,7 @@ static void a_cancelled_delete_hides_no_earlier_one(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "1");
 }
 
-static void an_overtaken_delete_decides_nothing(void **state ATTR_UNUSED)
+static void an_overtaken_delete_decides_nothing(void **)
 {
 	struct persist_op_end put = { .version = bytes("2") };
 
@@ -479,7 +479,7 @@ static void an_overtaken_delete_decides_nothing(void **state ATTR_UNUSED)
 }
 
 /* Each attempt at the move copies the files again. */
-static void a_file_follows_a_repeated_copy(void **state ATTR_UNUSED)
+static void a_file_follows_a_repeated_copy(void **)
 {
 	static const uint32_t workers[] = { 3 };
 	struct persist_op_condition c;
@@ -506,7 +506,7 @@ static void a_file_follows_a_repeated_copy(void **state ATTR_UNUSED)
 }
 
 /* The reply of the move is lost, so its retry cannot tell what it has moved. */
-static void an_abandoned_put_keeps_an_earlier_doubt(void **state ATTR_UNUSED)
+static void an_abandoned_put_keeps_an_earlier_doubt(void **)
 {
 	const struct persist_op_end put = { .step = 3,
 					    .result = PERSIST_OP_ABANDONED,
@@ -525,7 +525,7 @@ static void an_abandoned_put_keeps_an_earlier_doubt(void **state ATTR_UNUSED)
 	assert_int_equal(c.length, 1);
 }
 
-static void a_vanished_source_leaves_the_target(void **state ATTR_UNUSED)
+static void a_vanished_source_leaves_the_target(void **)
 {
 	move("/m/f", "/m/g", 0);
 	remove_entry("/m/g", REMOVE_FILE, 0);
@@ -547,7 +547,7 @@ static void touch_after_a_change(const char *path, const char *was,
 		commit_as(path, 1, WRITE_ASYNC_THROUGH, 0);
 }
 
-static void a_touch_ignores_an_earlier_ctime(void **state ATTR_UNUSED)
+static void a_touch_ignores_an_earlier_ctime(void **)
 {
 	const struct mount_option o = {
 		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
@@ -610,7 +610,7 @@ static void an_undone_removal_passes_on_its_version(void **state)
 	}
 }
 
-static void a_moved_directory_brings_its_own_names(void **state ATTR_UNUSED)
+static void a_moved_directory_brings_its_own_names(void **)
 {
 	tree_learn(&t, "/m", false, false, 0, "d/", "e/");
 	tree_learn(&t, "/m/d", true, true, 0, "f=3");
@@ -622,7 +622,7 @@ static void a_moved_directory_brings_its_own_names(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "absent");
 }
 
-static void a_check_corrects_only_what_it_has_compared(void **state ATTR_UNUSED)
+static void a_check_corrects_only_what_it_has_compared(void **)
 {
 	schema_bytes version;
 
@@ -636,7 +636,7 @@ static void a_check_corrects_only_what_it_has_compared(void **state ATTR_UNUSED)
 	APPLY(-ESTALE, seen, get("/m/f").ino, bytes("9"), bytes("7"));
 }
 
-static void awaited_and_unchecked_changes_have_none(void **state ATTR_UNUSED)
+static void awaited_and_unchecked_changes_have_none(void **)
 {
 	commit_as("/m/f", 1, WRITE_CACHE_THROUGH, 0);
 	assert_string_equal(last_condition(), "none");
@@ -648,7 +648,7 @@ static void awaited_and_unchecked_changes_have_none(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "none");
 }
 
-static void the_option_lets_the_last_upload_win(void **state ATTR_UNUSED)
+static void the_option_lets_the_last_upload_win(void **)
 {
 	const struct mount_option o[] = {
 		{ .key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
@@ -664,7 +664,7 @@ static void the_option_lets_the_last_upload_win(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "none");
 }
 
-static void an_older_format_has_none(void **state ATTR_UNUSED)
+static void an_older_format_has_none(void **)
 {
 	tree_close(&t);
 	tree_open(&t, TREE_ARENA);

@@ -59,7 +59,7 @@ static uint64_t learn(const char *name, uint64_t time)
 	return learn_with(object(name, time, time), NULL);
 }
 
-static void two_seconds_either_way_give_a_new_id(void **state ATTR_UNUSED)
+static void two_seconds_either_way_give_a_new_id(void **)
 {
 	const uint64_t first = learn("a", T);
 	uint64_t second;
@@ -77,7 +77,7 @@ static void two_seconds_either_way_give_a_new_id(void **state ATTR_UNUSED)
 	assert_int_not_equal(learn("a", T), second);
 }
 
-static void an_unknown_time_matches(void **state ATTR_UNUSED)
+static void an_unknown_time_matches(void **)
 {
 	const struct found undated = object("a", T + 60, SERVER_TIME_UNKNOWN);
 	const uint64_t id = learn_with(undated, NULL);
@@ -87,7 +87,7 @@ static void an_unknown_time_matches(void **state ATTR_UNUSED)
 	assert_int_equal(server_times_get(t.ns, id), T);
 }
 
-static void a_safe_server_costs_no_id_and_no_memory(void **state ATTR_UNUSED)
+static void a_safe_server_costs_no_id_and_no_memory(void **)
 {
 	const uint64_t id = learn_with(object("a", T, 0), NULL);
 
@@ -99,7 +99,7 @@ static void a_safe_server_costs_no_id_and_no_memory(void **state ATTR_UNUSED)
 	assert_int_equal(times.by_id.used, 0);
 }
 
-static void a_save_takes_the_first_time_that_is_seen(void **state ATTR_UNUSED)
+static void a_save_takes_the_first_time_that_is_seen(void **)
 {
 	const struct found seen = object("a", T, T);
 	uint64_t id;
@@ -114,7 +114,7 @@ static void a_save_takes_the_first_time_that_is_seen(void **state ATTR_UNUSED)
 	assert_int_not_equal(learn("a", T + 2), id);
 }
 
-static void a_rename_keeps_the_time_until_the_copy(void **state ATTR_UNUSED)
+static void a_rename_keeps_the_time_until_the_copy(void **)
 {
 	const uint64_t id = learn("a", T);
 
@@ -125,7 +125,7 @@ static void a_rename_keeps_the_time_until_the_copy(void **state ATTR_UNUSED)
 	assert_int_equal(learn("b", T + 60), id);
 }
 
-static void a_forgotten_file_leaves_the_table(void **state ATTR_UNUSED)
+static void a_forgotten_file_leaves_the_table(void **)
 {
 	learn_with(object("a", 1000, T), NULL);
 	assert_int_equal(times.by_id.used, 1);

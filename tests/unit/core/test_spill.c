@@ -78,7 +78,7 @@ static void assert_located_at(const char *path, const char *place,
 }
 
 /* /m/d/f is in the storage. */
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	const struct mount_option o = {
 		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
@@ -93,15 +93,14 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
 	return 0;
 }
 
-static void it_is_read_under_its_hidden_name_until_it_is_moved(
-	void **state ATTR_UNUSED)
+static void it_is_read_under_its_hidden_name_until_it_is_moved(void **)
 {
 	const struct spilled object = { bytes("d/.s"), 0, bytes("up") };
 	struct persist_op_view s;
@@ -117,8 +116,7 @@ static void it_is_read_under_its_hidden_name_until_it_is_moved(
 	assert_false(persist_ops_next(t.ns, 0, &s));
 }
 
-static void the_put_of_an_earlier_version_does_not_undo_it(
-	void **state ATTR_UNUSED)
+static void the_put_of_an_earlier_version_does_not_undo_it(void **)
 {
 	const uint64_t ino = get("/m/d/f").ino;
 	const uint32_t worker = 3;
@@ -135,7 +133,7 @@ static void the_put_of_an_earlier_version_does_not_undo_it(
 }
 
 /* Workers of every release reply like this if there is nothing to move. */
-static void a_lost_upload_is_reported_to_the_writer(void **state ATTR_UNUSED)
+static void a_lost_upload_is_reported_to_the_writer(void **)
 {
 	const uint64_t ino = get("/m/d/f").ino;
 	struct inode_view v;
@@ -152,7 +150,7 @@ static void a_lost_upload_is_reported_to_the_writer(void **state ATTR_UNUSED)
 	assert_int_not_equal(get("/m/d/f").length, 99);
 }
 
-static void the_object_follows_its_directory(void **state ATTR_UNUSED)
+static void the_object_follows_its_directory(void **)
 {
 	const struct spilled object = { bytes("d/.s"), get("/m/d").ino,
 					bytes("up") };
@@ -165,8 +163,7 @@ static void the_object_follows_its_directory(void **state ATTR_UNUSED)
 	assert_true(spill_is_moving(t.ns, &object));
 }
 
-static void an_object_in_a_removed_directory_is_refused(
-	void **state ATTR_UNUSED)
+static void an_object_in_a_removed_directory_is_refused(void **)
 {
 	const struct spilled object = { bytes("d/.s"), get("/m/d").ino,
 					bytes("up") };
@@ -179,7 +176,7 @@ static void an_object_in_a_removed_directory_is_refused(
 	assert_int_equal(get("/m/f").id, id);
 }
 
-static void no_upload_goes_where_the_storage_is_behind(void **state ATTR_UNUSED)
+static void no_upload_goes_where_the_storage_is_behind(void **)
 {
 	struct inode_view file = get("/m/d/f"), dir;
 

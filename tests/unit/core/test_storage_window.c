@@ -128,7 +128,7 @@ static bool next_seed(unsigned *seed, struct path path)
 	return *seed <= SEEDS;
 }
 
-static void an_open_path_is_filled_in_a_few_rounds(void **state ATTR_UNUSED)
+static void an_open_path_is_filled_in_a_few_rounds(void **)
 {
 	for (unsigned seed = 0; next_seed(&seed, cloud);) {
 		fill(4 * MIB, 700);
@@ -140,7 +140,7 @@ static void an_open_path_is_filled_in_a_few_rounds(void **state ATTR_UNUSED)
 	}
 }
 
-static void distance_and_a_tail_are_no_queue(void **state ATTR_UNUSED)
+static void distance_and_a_tail_are_no_queue(void **)
 {
 	const struct path far = { 200, 270, 50, 90, .stragglers = 50 };
 
@@ -150,7 +150,7 @@ static void distance_and_a_tail_are_no_queue(void **state ATTR_UNUSED)
 	}
 }
 
-static void slow_connections_are_no_slow_link(void **state ATTR_UNUSED)
+static void slow_connections_are_no_slow_link(void **)
 {
 	const struct path slow = { 30, 100, 4, 5, .link = 0 };
 
@@ -160,7 +160,7 @@ static void slow_connections_are_no_slow_link(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_slow_link_gets_few_requests(void **state ATTR_UNUSED)
+static void a_slow_link_gets_few_requests(void **)
 {
 	const struct path laptop = { 30, 100, 50, 90, .link = 12 };
 	struct result r;
@@ -173,7 +173,7 @@ static void a_slow_link_gets_few_requests(void **state ATTR_UNUSED)
 	}
 }
 
-static void short_requests_do_not_open_a_full_link(void **state ATTR_UNUSED)
+static void short_requests_do_not_open_a_full_link(void **)
 {
 	const struct path laptop = { 30, 100, 50, 90, .link = 12 };
 
@@ -185,7 +185,7 @@ static void short_requests_do_not_open_a_full_link(void **state ATTR_UNUSED)
 }
 
 /* About 40 requests fill the link. */
-static void a_shared_link_is_full_with_a_short_queue(void **state ATTR_UNUSED)
+static void a_shared_link_is_full_with_a_short_queue(void **)
 {
 	const struct path shared = { 30, 100, 50, 90, .link = 1250 };
 	struct result r;
@@ -198,7 +198,7 @@ static void a_shared_link_is_full_with_a_short_queue(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_busy_server_gets_few_requests(void **state ATTR_UNUSED)
+static void a_busy_server_gets_few_requests(void **)
 {
 	struct path busy = { 1, 3, 500, 500, .per_ms = 2 };
 	struct result r;
@@ -211,7 +211,7 @@ static void a_busy_server_gets_few_requests(void **state ATTR_UNUSED)
 		}
 }
 
-static void the_window_outlasts_light_use(void **state ATTR_UNUSED)
+static void the_window_outlasts_light_use(void **)
 {
 	for (unsigned seed = 0; next_seed(&seed, cloud);) {
 		fill(4 * MIB, 1000);
@@ -221,7 +221,7 @@ static void the_window_outlasts_light_use(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_window_follows_a_path_that_changes(void **state ATTR_UNUSED)
+static void the_window_follows_a_path_that_changes(void **)
 {
 	for (unsigned seed = 0; next_seed(&seed, cloud);) {
 		fill(4 * MIB, 1000);
@@ -234,7 +234,7 @@ static void the_window_follows_a_path_that_changes(void **state ATTR_UNUSED)
 	}
 }
 
-static void quick_shards_do_not_slow_the_others(void **state ATTR_UNUSED)
+static void quick_shards_do_not_slow_the_others(void **)
 {
 	for (unsigned speedup = 4; speedup <= 32; speedup *= 2)
 		for (unsigned seed = 0; next_seed(&seed, cloud);)
@@ -248,7 +248,7 @@ static void quick_shards_do_not_slow_the_others(void **state ATTR_UNUSED)
 			}
 }
 
-static void quick_requests_among_others_are_not_normal(void **state ATTR_UNUSED)
+static void quick_requests_among_others_are_not_normal(void **)
 {
 	for (unsigned hot = 2; hot < 100; hot *= 3)
 		for (unsigned seed = 0; next_seed(&seed, cloud);) {
@@ -260,7 +260,7 @@ static void quick_requests_among_others_are_not_normal(void **state ATTR_UNUSED)
 		}
 }
 
-static void failures_say_nothing(void **state ATTR_UNUSED)
+static void failures_say_nothing(void **)
 {
 	struct storage_window w = { 0 };
 	struct storage_flight flights[64];

@@ -17,14 +17,14 @@
 static struct tree t;
 static struct subject_view v;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	t.now_ms = 1000;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -110,7 +110,7 @@ static uint64_t spread(uint64_t n)
 	return n * UINT64_C(0x9e3779b97f4a7c15);
 }
 
-static void scoped_tokens_need_tls(void **state ATTR_UNUSED)
+static void scoped_tokens_need_tls(void **)
 {
 	assert_false(namespace_requires_tls(t.ns));
 	assert_false(exists(1));
@@ -128,7 +128,7 @@ static void scoped_tokens_need_tls(void **state ATTR_UNUSED)
 	assert_false(namespace_requires_tls(t.ns));
 }
 
-static void an_identity_has_the_rights_of_its_token(void **state ATTR_UNUSED)
+static void an_identity_has_the_rights_of_its_token(void **)
 {
 	uint64_t change;
 
@@ -152,7 +152,7 @@ static void an_identity_has_the_rights_of_its_token(void **state ATTR_UNUSED)
 	assert_int_equal(enroll(1, 2, false, 0), 0);
 }
 
-static void a_worker_belongs_to_its_last_identity(void **state ATTR_UNUSED)
+static void a_worker_belongs_to_its_last_identity(void **)
 {
 	assert_int_equal(create(1, NULL, 0), 0);
 	assert_int_equal(enroll(1, 2, true, 7), 0);
@@ -161,7 +161,7 @@ static void a_worker_belongs_to_its_last_identity(void **state ATTR_UNUSED)
 	assert_true(exists(3) && v.info.worker == 7);
 }
 
-static void a_token_is_revoked_with_its_identities(void **state ATTR_UNUSED)
+static void a_token_is_revoked_with_its_identities(void **)
 {
 	assert_int_equal(create(100, NULL, 0), 0);
 	assert_int_equal(create(200, NULL, 0), 0);
@@ -176,7 +176,7 @@ static void a_token_is_revoked_with_its_identities(void **state ATTR_UNUSED)
 	assert_int_equal(revoke_subject(5), -ENOENT);
 }
 
-static void dead_subjects_are_forgotten(void **state ATTR_UNUSED)
+static void dead_subjects_are_forgotten(void **)
 {
 	assert_int_equal(create(1, NULL, 0), 0);    /* never used */
 	assert_int_equal(create(2, NULL, 1000), 0); /* its host renews */
@@ -195,7 +195,7 @@ static void dead_subjects_are_forgotten(void **state ATTR_UNUSED)
 	assert_false(exists(3) || exists(30) || exists(4));
 }
 
-static void limits_hold_and_all_are_listed_in_order(void **state ATTR_UNUSED)
+static void limits_hold_and_all_are_listed_in_order(void **)
 {
 	uint64_t n = 0, id = 0;
 
@@ -216,7 +216,7 @@ static void limits_hold_and_all_are_listed_in_order(void **state ATTR_UNUSED)
 	assert_int_equal(join(spread(99), UINT64_MAX), 0);
 }
 
-static void clients_leave_room_for_workers(void **state ATTR_UNUSED)
+static void clients_leave_room_for_workers(void **)
 {
 	for (uint64_t id = 1; id <= 5; id++)
 		assert_int_equal(create(id, NULL, 0), 0);
@@ -227,7 +227,7 @@ static void clients_leave_room_for_workers(void **state ATTR_UNUSED)
 	assert_int_equal(join(6, 7), 0);
 }
 
-static void random_records_keep_it_consistent(void **state ATTR_UNUSED)
+static void random_records_keep_it_consistent(void **)
 {
 	unsigned seed = 1;
 

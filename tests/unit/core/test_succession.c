@@ -34,7 +34,7 @@ static bool keeps_pausing(unsigned times, unsigned late_ms, unsigned work_ms,
 	return pause_meter_read(&meter, now_ms, scale).keep_coming;
 }
 
-static void repeated_pauses_are_noticed(void **state ATTR_UNUSED)
+static void repeated_pauses_are_noticed(void **)
 {
 	assert_true(keeps_pausing(100, 400, 10, 0, 1));
 	assert_true(keeps_pausing(10, 1500, 100, 3000, 1));
@@ -43,7 +43,7 @@ static void repeated_pauses_are_noticed(void **state ATTR_UNUSED)
 	assert_int_equal(pause_meter_read(&meter, now_ms + 30000, 1).ms, 0);
 }
 
-static void few_or_short_pauses_do_not_count(void **state ATTR_UNUSED)
+static void few_or_short_pauses_do_not_count(void **)
 {
 	assert_false(keeps_pausing(1, 60000, 0, 0, 1));
 	assert_false(keeps_pausing(3, 2900, 0, 0, 1));
@@ -51,13 +51,13 @@ static void few_or_short_pauses_do_not_count(void **state ATTR_UNUSED)
 	assert_false(keeps_pausing(100, 500, 0, 5000, 1));
 }
 
-static void busy_is_not_pausing(void **state ATTR_UNUSED)
+static void busy_is_not_pausing(void **)
 {
 	assert_false(keeps_pausing(100, 2000, 2100, 0, 1));
 	assert_false(keeps_pausing(100, 2000, 500, 0, 1)); /* on a shared CPU */
 }
 
-static void taking_turns_on_a_cpu_is_not_pausing(void **state ATTR_UNUSED)
+static void taking_turns_on_a_cpu_is_not_pausing(void **)
 {
 	queued_ms = 1950;
 	turns = 20;
@@ -69,7 +69,7 @@ static void taking_turns_on_a_cpu_is_not_pausing(void **state ATTR_UNUSED)
 	assert_true(keeps_pausing(100, 2000, 50, 0, 1));
 }
 
-static void the_timeout_scale_applies_to_pauses(void **state ATTR_UNUSED)
+static void the_timeout_scale_applies_to_pauses(void **)
 {
 	assert_false(keeps_pausing(100, 1000, 0, 0, 4));
 	assert_false(keeps_pausing(10, 2000, 0, 0, 4));
@@ -84,7 +84,7 @@ static uint32_t uses[THIRD + 1][2]; /* by id, and by index of the mount */
 static struct succession_master followers[2];
 static struct succession_facts facts;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	queued_ms = turns = 0;
 	for (unsigned id = LEADER; id <= THIRD; id++)
@@ -104,7 +104,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
@@ -122,7 +122,7 @@ static void leader_loses_data(void)
 		assert_int_equal(d.successor, id);                     \
 	} while (0)
 
-static void a_leader_that_works_stays(void **state ATTR_UNUSED)
+static void a_leader_that_works_stays(void **)
 {
 	assert_decides(STAY, 0);
 	facts.n_failing = 1; /* Its requests have failed, but not its test. */
@@ -131,7 +131,7 @@ static void a_leader_that_works_stays(void **state ATTR_UNUSED)
 	assert_decides(STAY, 0);
 }
 
-static void the_follower_that_pauses_least_takes_over(void **state ATTR_UNUSED)
+static void the_follower_that_pauses_least_takes_over(void **)
 {
 	facts.leader.pauses = pausing;
 	followers[0].pauses.ms = 500;
@@ -139,14 +139,14 @@ static void the_follower_that_pauses_least_takes_over(void **state ATTR_UNUSED)
 	assert_int_equal(succession_decide(&facts).mount, 0);
 }
 
-static void nobody_takes_over_if_all_pause(void **state ATTR_UNUSED)
+static void nobody_takes_over_if_all_pause(void **)
 {
 	facts.leader.pauses = followers[0].pauses = pausing;
 	followers[1].pauses.ms = 5900;
 	assert_decides(NO_CANDIDATE, 0);
 }
 
-static void a_pausing_leader_keeps_its_storages(void **state ATTR_UNUSED)
+static void a_pausing_leader_keeps_its_storages(void **)
 {
 	facts.leader.pauses = pausing;
 	uses[SECOND][1] = STORAGE_USE_FAILS;
@@ -160,7 +160,7 @@ static void a_pausing_leader_keeps_its_storages(void **state ATTR_UNUSED)
 	assert_decides(HAND_OVER, SECOND);
 }
 
-static void the_successor_can_use_the_storage(void **state ATTR_UNUSED)
+static void the_successor_can_use_the_storage(void **)
 {
 	leader_loses_data();
 	uses[SECOND][0] = STORAGE_USE_EMPTY; /* an unmounted file system */
@@ -172,7 +172,7 @@ static void the_successor_can_use_the_storage(void **state ATTR_UNUSED)
 	assert_decides(NO_CANDIDATE, 0);
 }
 
-static void an_outage_is_no_fault_of_the_leader(void **state ATTR_UNUSED)
+static void an_outage_is_no_fault_of_the_leader(void **)
 {
 	leader_loses_data();
 	uses[SECOND][0] = uses[THIRD][0] = STORAGE_USE_FAILS;
@@ -181,7 +181,7 @@ static void an_outage_is_no_fault_of_the_leader(void **state ATTR_UNUSED)
 	assert_decides(HAND_OVER, SECOND);
 }
 
-static void the_successor_loses_no_other_storage(void **state ATTR_UNUSED)
+static void the_successor_loses_no_other_storage(void **)
 {
 	leader_loses_data();
 	uses[SECOND][1] = STORAGE_USE_FAILS;
@@ -193,8 +193,7 @@ static void the_successor_loses_no_other_storage(void **state ATTR_UNUSED)
 }
 
 /* Such as one of release 0.9.0. */
-static void a_follower_that_cannot_be_asked_is_not_chosen(
-	void **state ATTR_UNUSED)
+static void a_follower_that_cannot_be_asked_is_not_chosen(void **)
 {
 	leader_loses_data();
 	followers[0] = (struct succession_master){ .id = SECOND };
@@ -205,7 +204,7 @@ static void a_follower_that_cannot_be_asked_is_not_chosen(
 	assert_decides(NO_CANDIDATE, 0);
 }
 
-static void a_hold_covers_both_causes(void **state ATTR_UNUSED)
+static void a_hold_covers_both_causes(void **)
 {
 	facts.hold = (struct succession_hold){ 1, NOW_MS + 1, LEADER, 0 };
 	leader_loses_data();
@@ -214,7 +213,7 @@ static void a_hold_covers_both_causes(void **state ATTR_UNUSED)
 	assert_decides(HAND_OVER, SECOND);
 }
 
-static void a_successor_that_is_no_better_stays(void **state ATTR_UNUSED)
+static void a_successor_that_is_no_better_stays(void **)
 {
 	facts.hold = (struct succession_hold){ 1, NOW_MS + 1, LEADER, DATA };
 	assert_decides(STAY, 0);
@@ -224,7 +223,7 @@ static void a_successor_that_is_no_better_stays(void **state ATTR_UNUSED)
 	assert_decides(HELD, SECOND);
 }
 
-static void an_exchange_does_not_extend_a_hold(void **state ATTR_UNUSED)
+static void an_exchange_does_not_extend_a_hold(void **)
 {
 	struct succession_hold own = { .id = 1, .until_ms = 500 };
 

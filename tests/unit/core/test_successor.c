@@ -166,7 +166,7 @@ static struct job epoch(unsigned first, unsigned pages)
 	return (struct job){ .data = { first, pages, 1 }, .epochs = 1 };
 }
 
-static void a_job_fetches_what_the_pool_lacks(void **state ATTR_UNUSED)
+static void a_job_fetches_what_the_pool_lacks(void **)
 {
 	for (unsigned files = LIMIT * 5 / 4; files <= LIMIT * 5 / 2;
 	     files += LIMIT / 4) {
@@ -185,7 +185,7 @@ static void a_job_fetches_what_the_pool_lacks(void **state ATTR_UNUSED)
 
 /* Refusing those misses too would help a job with one epoch, but one with two
  * would fetch them twice.  The first epoch does not tell them apart. */
-static void files_that_newer_data_displaced_are_cached(void **state ATTR_UNUSED)
+static void files_that_newer_data_displaced_are_cached(void **)
 {
 	struct pool p = { 0 }, plain = { .is_plain = true };
 	const struct job first = epoch(A, LIMIT + 1);
@@ -201,7 +201,7 @@ static void files_that_newer_data_displaced_are_cached(void **state ATTR_UNUSED)
 }
 
 /* Whatever the sizes of the model, of the files, and of the saves. */
-static void a_new_data_set_displaces_an_idle_one(void **state ATTR_UNUSED)
+static void a_new_data_set_displaces_an_idle_one(void **)
 {
 	for (unsigned i = 0; i < 4 * 7 * 7 * 2; i++) {
 		struct job job = {
@@ -220,7 +220,7 @@ static void a_new_data_set_displaces_an_idle_one(void **state ATTR_UNUSED)
 	}
 }
 
-static void refusals_end_soon_after_the_last_find(void **state ATTR_UNUSED)
+static void refusals_end_soon_after_the_last_find(void **)
 {
 	for (unsigned size = 1; size <= 4 * RUN; size++) {
 		struct pool p = { 0 };
@@ -234,7 +234,7 @@ static void refusals_end_soon_after_the_last_find(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_moving_window_is_cached_at_once(void **state ATTR_UNUSED)
+static void a_moving_window_is_cached_at_once(void **)
 {
 	struct pool p = { 0 };
 
@@ -245,8 +245,7 @@ static void a_moving_window_is_cached_at_once(void **state ATTR_UNUSED)
 }
 
 /* The window is a little larger than the cache, so each job has overflowed. */
-static void new_data_is_refused_only_up_to_the_overflow(
-	void **state ATTR_UNUSED)
+static void new_data_is_refused_only_up_to_the_overflow(void **)
 {
 	for (unsigned over = 1; over <= 2 * RUN; over++) {
 		struct job moved = epoch(A + LIMIT / 3, LIMIT + over);
@@ -259,7 +258,7 @@ static void new_data_is_refused_only_up_to_the_overflow(
 	}
 }
 
-static void files_that_a_successor_leaves_unread_go(void **state ATTR_UNUSED)
+static void files_that_a_successor_leaves_unread_go(void **)
 {
 	struct pool p = { 0 };
 
@@ -302,7 +301,7 @@ static void generate(unsigned short dice[3], struct job jobs[JOBS])
 	}
 }
 
-static void generated_jobs_fetch_less_than_with_lru(void **state ATTR_UNUSED)
+static void generated_jobs_fetch_less_than_with_lru(void **)
 {
 	const char *seeds = getenv("SEEDS");
 	const unsigned n = seeds ? (unsigned)strtoul(seeds, NULL, 10) : 200;

@@ -12,7 +12,7 @@ static void assert_path(char *path, const char *expected)
 	free(path);
 }
 
-static void names_have_the_released_formats(void **state ATTR_UNUSED)
+static void names_have_the_released_formats(void **)
 {
 	char name[TEMP_NAME_UPLOAD_SIZE];
 
@@ -23,7 +23,7 @@ static void names_have_the_released_formats(void **state ATTR_UNUSED)
 	assert_path(temp_name_for_job("/a/f", 0x1f, 0x2e), "/a/.copying-1f-2e");
 }
 
-static void a_copy_is_written_beside_its_destination(void **state ATTR_UNUSED)
+static void a_copy_is_written_beside_its_destination(void **)
 {
 	assert_path(temp_name_for_job("/f", 1, 2), "/.copying-1-2");
 	assert_path(temp_name_for_job("a/b/f", 1, 2), "a/b/.copying-1-2");
@@ -31,7 +31,7 @@ static void a_copy_is_written_beside_its_destination(void **state ATTR_UNUSED)
 		    ".copying-ffffffffffffffff");
 }
 
-static void names_are_recognised_by_their_prefix(void **state ATTR_UNUSED)
+static void names_are_recognised_by_their_prefix(void **)
 {
 	static const struct {
 		const char *name;
@@ -56,7 +56,7 @@ static void names_are_recognised_by_their_prefix(void **state ATTR_UNUSED)
 	assert_false(temp_name_is_reserved(".acached-x", 8));
 }
 
-static void only_whole_forms_count_as_generated(void **state ATTR_UNUSED)
+static void only_whole_forms_count_as_generated(void **)
 {
 	static const struct {
 		const char *name;

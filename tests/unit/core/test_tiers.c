@@ -29,19 +29,19 @@ static void start(const char *policy)
 	f.slow = evictor_find(policy)->create(IDLE_MS);
 }
 
-static int with_retain(void **state ATTR_UNUSED)
+static int with_retain(void **)
 {
 	start("retain");
 	return 0;
 }
 
-static int with_lru(void **state ATTR_UNUSED)
+static int with_lru(void **)
 {
 	start("lru");
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	f.fast->ops->destroy(f.fast);
 	f.slow->ops->destroy(f.slow);
@@ -209,8 +209,7 @@ static unsigned heat(unsigned from, unsigned hot, unsigned rounds)
 	return hits * 100 / n;
 }
 
-static void new_files_fill_the_fast_tier_but_its_reserve(
-	void **state ATTR_UNUSED)
+static void new_files_fill_the_fast_tier_but_its_reserve(void **)
 {
 	unsigned i;
 
@@ -221,7 +220,7 @@ static void new_files_fill_the_fast_tier_but_its_reserve(
 	assert_int_equal(f.promoted, 0);
 }
 
-static void shuffled_epochs_move_nothing(void **state ATTR_UNUSED)
+static void shuffled_epochs_move_nothing(void **)
 {
 	unsigned i;
 
@@ -232,7 +231,7 @@ static void shuffled_epochs_move_nothing(void **state ATTR_UNUSED)
 	assert_in_range(epoch(0, FILES), 22, 26);
 }
 
-static void hot_files_come_up_and_cold_ones_go_down(void **state ATTR_UNUSED)
+static void hot_files_come_up_and_cold_ones_go_down(void **)
 {
 	unsigned i;
 
@@ -246,7 +245,7 @@ static void hot_files_come_up_and_cold_ones_go_down(void **state ATTR_UNUSED)
 }
 
 /* And once they are not wanted any more, others take their place. */
-static void heat_passes(void **state ATTR_UNUSED)
+static void heat_passes(void **)
 {
 	epoch(0, 600);
 	epoch(0, 600);
@@ -254,7 +253,7 @@ static void heat_passes(void **state ATTR_UNUSED)
 	assert_true(heat(200, 100, 8000) >= 95);
 }
 
-static void reading_once_moves_nothing(void **state ATTR_UNUSED)
+static void reading_once_moves_nothing(void **)
 {
 	unsigned i, promoted;
 
@@ -267,7 +266,7 @@ static void reading_once_moves_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(f.promoted, promoted);
 }
 
-static void room_above_brings_files_up(void **state ATTR_UNUSED)
+static void room_above_brings_files_up(void **)
 {
 	unsigned i;
 
@@ -284,7 +283,7 @@ static void room_above_brings_files_up(void **state ATTR_UNUSED)
 }
 
 /* A file needs each of those that would go to be worth less. */
-static void a_large_file_does_not_displace_hot_ones(void **state ATTR_UNUSED)
+static void a_large_file_does_not_displace_hot_ones(void **)
 {
 	struct evict_node n = { .id = 1000, .size = 100 };
 	struct tier_space r;
@@ -304,7 +303,7 @@ static void a_large_file_does_not_displace_hot_ones(void **state ATTR_UNUSED)
 	assert_false(promotes(&r, &n));
 }
 
-static void what_does_not_fit_is_not_promoted(void **state ATTR_UNUSED)
+static void what_does_not_fit_is_not_promoted(void **)
 {
 	const struct tier_space empty = { 1600, 0 }, full = { 1600, 1500 };
 	struct evict_node n = { .id = 1, .size = 1501 };
@@ -315,7 +314,7 @@ static void what_does_not_fit_is_not_promoted(void **state ATTR_UNUSED)
 	assert_false(promotes(&full, &n));
 }
 
-static void room_and_excess(void **state ATTR_UNUSED)
+static void room_and_excess(void **)
 {
 	struct tier_space r = { 1600, 1400 };
 
@@ -331,7 +330,7 @@ static void room_and_excess(void **state ATTR_UNUSED)
 	assert_int_equal(tier_excess(&r), 200);
 }
 
-static void names(void **state ATTR_UNUSED)
+static void names(void **)
 {
 	enum tier t;
 

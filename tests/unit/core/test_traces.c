@@ -26,33 +26,33 @@ static void play_all(uint32_t size, enum layout layout)
 	assert_int_not_equal(i, 0);
 }
 
-static void flat_directories(void **state ATTR_UNUSED)
+static void flat_directories(void **)
 {
 	play_all(10000, FLAT);
 }
 
-static void a_directory_for_each_file(void **state ATTR_UNUSED)
+static void a_directory_for_each_file(void **)
 {
 	play_all(10000, SAMPLE_DIRS);
 }
 
-static void class_directories(void **state ATTR_UNUSED)
+static void class_directories(void **)
 {
 	play_all(3000, CLASS_DIRS);
 }
 
-static void ten_directories(void **state ATTR_UNUSED)
+static void ten_directories(void **)
 {
 	play_all(1000, TEN_DIRS);
 }
 
-static void all_in_one_directory(void **state ATTR_UNUSED)
+static void all_in_one_directory(void **)
 {
 	play_all(2000, ONE_DIR);
 }
 
 /* `make bench BENCH=eviction` plays a thousand. */
-static void generated_traces(void **state ATTR_UNUSED)
+static void generated_traces(void **)
 {
 	struct summary s = { 0 };
 

@@ -45,15 +45,15 @@ static struct tree_entry entry_of(uint64_t id)
 				    n->is_dir, n->is_cached, 0 };
 }
 
-static bool on_locate(void *owner ATTR_UNUSED, uint64_t id,
-		      struct tree_entry *out, uint64_t *dir)
+static bool on_locate(void *, uint64_t id, struct tree_entry *out,
+		      uint64_t *dir)
 {
 	*out = entry_of(id);
 	*dir = w.nodes[id].dir;
 	return id != ROOT;
 }
 
-static void on_list(void *owner ATTR_UNUSED, const struct tree_listing *l)
+static void on_list(void *, const struct tree_listing *l)
 {
 	assert_true(l->limit > 0 && w.n_listings < PENDING);
 	w.listings[w.n_listings] = *l;
@@ -61,8 +61,7 @@ static void on_list(void *owner ATTR_UNUSED, const struct tree_listing *l)
 	w.calls++;
 }
 
-static void on_fetch(void *owner ATTR_UNUSED, uint64_t id, uint64_t len,
-		     uint64_t token ATTR_UNUSED)
+static void on_fetch(void *, uint64_t id, uint64_t len, uint64_t)
 {
 	struct node *n = &w.nodes[id];
 
@@ -74,13 +73,12 @@ static void on_fetch(void *owner ATTR_UNUSED, uint64_t id, uint64_t len,
 	w.guesses++;
 }
 
-static void on_release(void *owner ATTR_UNUSED, uint64_t id)
+static void on_release(void *, uint64_t id)
 {
 	w.nodes[id].is_held = false;
 }
 
-static void on_expect(void *owner ATTR_UNUSED, uint64_t id, uint64_t from,
-		      uint64_t to)
+static void on_expect(void *, uint64_t id, uint64_t from, uint64_t to)
 {
 	struct node *n = &w.nodes[id];
 
@@ -88,7 +86,7 @@ static void on_expect(void *owner ATTR_UNUSED, uint64_t id, uint64_t from,
 	n->asked = most(n->asked, to);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct tree_ahead_ops ops = { on_locate, on_list, on_fetch,
 						   on_release, on_expect };
@@ -100,7 +98,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tree_ahead_free(w.t);
 	for (uint64_t id = 0; id < w.n; id++)
@@ -239,16 +237,14 @@ static void expect(uint64_t most_waits, uint64_t most_unread)
 
 /* ---- orders ---- */
 
-static void files_in_order_are_guessed_from_the_third_on(
-	void **state ATTR_UNUSED)
+static void files_in_order_are_guessed_from_the_third_on(void **)
 {
 	read_range(add(ROOT, "%04u.jpg", 2000, 20 * KIB), 2000, 1);
 	expect(3, 0);
 	assert_in_range(w.calls, 1, 2000 / 64);
 }
 
-static void a_job_that_stops_has_fetched_three_times_as_much(
-	void **state ATTR_UNUSED)
+static void a_job_that_stops_has_fetched_three_times_as_much(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 2000, 20 * KIB);
 
@@ -259,7 +255,7 @@ static void a_job_that_stops_has_fetched_three_times_as_much(
 	}
 }
 
-static void numbers_are_counted(void **state ATTR_UNUSED)
+static void numbers_are_counted(void **)
 {
 	static const char *const formats[] = { "%u.jpg", "v2_%u.mp4", "%u",
 					       "%05u-of-02000.npy" };
@@ -275,7 +271,7 @@ static void numbers_are_counted(void **state ATTR_UNUSED)
 	}
 }
 
-static void unpadded_numbers_may_be_read_as_text(void **state ATTR_UNUSED)
+static void unpadded_numbers_may_be_read_as_text(void **)
 {
 	add(ROOT, "%u.jpg", 2000, KIB);
 	sort_names();
@@ -284,7 +280,7 @@ static void unpadded_numbers_may_be_read_as_text(void **state ATTR_UNUSED)
 	expect(3, 0);
 }
 
-static void missing_numbers_end_no_run(void **state ATTR_UNUSED)
+static void missing_numbers_end_no_run(void **)
 {
 	const uint64_t first = add(ROOT, "%u.jpg", 500, KIB);
 
@@ -307,8 +303,7 @@ static uint64_t add_classes(uint64_t top, const char *format, unsigned dirs,
 	return dir + dirs;
 }
 
-static void a_run_follows_its_reader_into_sibling_folders(
-	void **state ATTR_UNUSED)
+static void a_run_follows_its_reader_into_sibling_folders(void **)
 {
 	static const unsigned sizes[] = { 1, 2, 5, 100 };
 
@@ -323,14 +318,13 @@ static void a_run_follows_its_reader_into_sibling_folders(
 	}
 }
 
-static void one_folder_costs_nothing_of_its_sibling(void **state ATTR_UNUSED)
+static void one_folder_costs_nothing_of_its_sibling(void **)
 {
 	read_range(add_classes(ROOT, "c%u", 5, 60), 60, 1);
 	expect(3, 0);
 }
 
-static void a_run_stays_below_the_folder_that_it_has_crossed(
-	void **state ATTR_UNUSED)
+static void a_run_stays_below_the_folder_that_it_has_crossed(void **)
 {
 	const uint64_t sets = add(ROOT, "set%u", 2, 0);
 	const uint64_t first = add_classes(sets, "c%u", 5, 60);
@@ -340,7 +334,7 @@ static void a_run_stays_below_the_folder_that_it_has_crossed(
 	expect(4, 0);
 }
 
-static void the_workers_of_a_loader_share_a_run(void **state ATTR_UNUSED)
+static void the_workers_of_a_loader_share_a_run(void **)
 {
 	const uint64_t first = add_classes(ROOT, "c%04u", 32, 128);
 
@@ -353,7 +347,7 @@ static void the_workers_of_a_loader_share_a_run(void **state ATTR_UNUSED)
 	assert_in_range(w.listed, 4000, 6000);
 }
 
-static void threads_may_take_files_in_turn(void **state ATTR_UNUSED)
+static void threads_may_take_files_in_turn(void **)
 {
 	static const unsigned pools[] = { 4, 32, 100000 };
 
@@ -394,7 +388,7 @@ static void read_in_pool(unsigned threads, uint64_t first, unsigned count)
 }
 
 /* Early probes can fail, and each thread then needs a longer streak. */
-static void a_busy_thread_pool_is_soon_followed(void **state ATTR_UNUSED)
+static void a_busy_thread_pool_is_soon_followed(void **)
 {
 	for (unsigned i = 0; i < 200; i++) {
 		const unsigned threads = 4U << i % 5;
@@ -406,7 +400,7 @@ static void a_busy_thread_pool_is_soon_followed(void **state ATTR_UNUSED)
 	}
 }
 
-static void two_trees_in_step_both_gain(void **state ATTR_UNUSED)
+static void two_trees_in_step_both_gain(void **)
 {
 	const uint64_t trees = add(ROOT, "tree%u", 2, 0);
 	const uint64_t images = add_classes(trees, "c%u", 10, 50);
@@ -421,7 +415,7 @@ static void two_trees_in_step_both_gain(void **state ATTR_UNUSED)
 
 /* ---- limits ---- */
 
-static void unlike_files_are_left_out(void **state ATTR_UNUSED)
+static void unlike_files_are_left_out(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 300, KIB);
 	const uint64_t secret = add(ROOT, "%04us.jpg", 300, KIB);
@@ -434,7 +428,7 @@ static void unlike_files_are_left_out(void **state ATTR_UNUSED)
 	expect(3, 0);
 }
 
-static void cached_files_are_not_requested(void **state ATTR_UNUSED)
+static void cached_files_are_not_requested(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 900, KIB);
 
@@ -447,7 +441,7 @@ static void cached_files_are_not_requested(void **state ATTR_UNUSED)
 			     w.nodes[first + i].asked);
 }
 
-static void a_warm_epoch_makes_no_call(void **state ATTR_UNUSED)
+static void a_warm_epoch_makes_no_call(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 500, KIB);
 
@@ -458,7 +452,7 @@ static void a_warm_epoch_makes_no_call(void **state ATTR_UNUSED)
 	assert_false(tree_ahead_expire(w.t));
 }
 
-static void a_shuffled_epoch_soon_makes_no_call(void **state ATTR_UNUSED)
+static void a_shuffled_epoch_soon_makes_no_call(void **)
 {
 	for (unsigned dirs = 1; dirs <= 1000; dirs *= 10) {
 		uint64_t first, calls = 0;
@@ -479,7 +473,7 @@ static void a_shuffled_epoch_soon_makes_no_call(void **state ATTR_UNUSED)
 	}
 }
 
-static void headers_start_no_run(void **state ATTR_UNUSED)
+static void headers_start_no_run(void **)
 {
 	const uint64_t small = add(ROOT, "%04u.jpg", 100, 200 * KIB);
 	const uint64_t large = add(ROOT, "%04u.pt", 100, 100 * MIB);
@@ -491,7 +485,7 @@ static void headers_start_no_run(void **state ATTR_UNUSED)
 	assert_int_equal(w.calls + unread(true), 0);
 }
 
-static void a_failed_guess_ends_the_run(void **state ATTR_UNUSED)
+static void a_failed_guess_ends_the_run(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 500, KIB);
 
@@ -507,7 +501,7 @@ static void a_failed_guess_ends_the_run(void **state ATTR_UNUSED)
 	assert_false(w.nodes[first + 50].asked);
 }
 
-static void an_idle_run_releases_its_guesses(void **state ATTR_UNUSED)
+static void an_idle_run_releases_its_guesses(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 500, KIB);
 
@@ -518,7 +512,7 @@ static void an_idle_run_releases_its_guesses(void **state ATTR_UNUSED)
 	assert_false(w.nodes[first + 100].is_held);
 }
 
-static void skipped_guesses_are_soon_released(void **state ATTR_UNUSED)
+static void skipped_guesses_are_soon_released(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 3000, KIB);
 	unsigned held = 0;
@@ -532,7 +526,7 @@ static void skipped_guesses_are_soon_released(void **state ATTR_UNUSED)
 	assert_int_equal(w.waits, 3);
 }
 
-static void a_streak_may_begin_with_an_unlike_name(void **state ATTR_UNUSED)
+static void a_streak_may_begin_with_an_unlike_name(void **)
 {
 	const uint64_t first = add(ROOT, "a%u.npy", 2, KIB);
 	const uint64_t later = add(ROOT, "a_long_prefix_%u.npy", 100, KIB);
@@ -544,7 +538,7 @@ static void a_streak_may_begin_with_an_unlike_name(void **state ATTR_UNUSED)
 
 /* ---- large files ---- */
 
-static void earlier_passes_do_not_matter(void **state ATTR_UNUSED)
+static void earlier_passes_do_not_matter(void **)
 {
 	const uint64_t small = add(ROOT, "%04u.jpg", 3000, KIB);
 	const uint64_t first = add(ROOT, "s%u.parquet", 6, 20 * MIB);
@@ -565,7 +559,7 @@ static void earlier_passes_do_not_matter(void **state ATTR_UNUSED)
 	assert_int_equal(w.nodes[first + 5].asked, 20 * MIB);
 }
 
-static void a_large_file_pays_for_the_next_two(void **state ATTR_UNUSED)
+static void a_large_file_pays_for_the_next_two(void **)
 {
 	const uint64_t length = 100 * MIB + 5;
 	const uint64_t first = add(ROOT, "%02u.parquet", 20, length);
@@ -583,7 +577,7 @@ static void a_large_file_pays_for_the_next_two(void **state ATTR_UNUSED)
 	}
 }
 
-static void weights_pay_for_their_own_file(void **state ATTR_UNUSED)
+static void weights_pay_for_their_own_file(void **)
 {
 	const uint64_t first = add(ROOT, "m-%u.safetensors", 4, 1000 * MIB);
 
@@ -603,7 +597,7 @@ static void weights_pay_for_their_own_file(void **state ATTR_UNUSED)
 
 /* ---- any program ---- */
 
-static void generated_programs_stay_within_the_limits(void **state ATTR_UNUSED)
+static void generated_programs_stay_within_the_limits(void **)
 {
 	for (uint64_t seed = 1; seed <= 60; seed++) {
 		uint64_t first, at[4] = { 0 }, bytes = 0;

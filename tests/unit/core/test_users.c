@@ -11,14 +11,14 @@
 
 static struct tree t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	t.now_ms = 1000;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -83,7 +83,7 @@ static bool image_has(const char *text)
 	return memmem(image, len, text, strlen(text)) != NULL;
 }
 
-static void only_a_user_makes_it_the_new_format(void **state ATTR_UNUSED)
+static void only_a_user_makes_it_the_new_format(void **)
 {
 	struct user_info u;
 
@@ -103,7 +103,7 @@ static void only_a_user_makes_it_the_new_format(void **state ATTR_UNUSED)
 	assert_int_equal(u.keyed_ms, t.now_ms);
 }
 
-static void names_and_access_keys_are_unique(void **state ATTR_UNUSED)
+static void names_and_access_keys_are_unique(void **)
 {
 	uint64_t change;
 
@@ -121,7 +121,7 @@ static void names_and_access_keys_are_unique(void **state ATTR_UNUSED)
 	assert_int_not_equal(namespace_users_change(t.ns), change);
 }
 
-static void there_is_a_limit_of_users(void **state ATTR_UNUSED)
+static void there_is_a_limit_of_users(void **)
 {
 	char name[16];
 
@@ -135,7 +135,7 @@ static void there_is_a_limit_of_users(void **state ATTR_UNUSED)
 	assert_int_equal(set_user(USER_ADD, "more", "M"), 0);
 }
 
-static void a_token_lasts_until_it_expires(void **state ATTR_UNUSED)
+static void a_token_lasts_until_it_expires(void **)
 {
 	uint64_t token;
 
@@ -156,7 +156,7 @@ static void a_token_lasts_until_it_expires(void **state ATTR_UNUSED)
 	assert_int_equal(namespace_token(t.ns, str("alice"), token), 0);
 }
 
-static void expired_tokens_make_room_for_new_ones(void **state ATTR_UNUSED)
+static void expired_tokens_make_room_for_new_ones(void **)
 {
 	assert_int_equal(set_user(USER_ADD, "alice", "A"), 0);
 	assert_int_equal(set_user(USER_ADD, "bob", "B"), 0);
@@ -169,7 +169,7 @@ static void expired_tokens_make_room_for_new_ones(void **state ATTR_UNUSED)
 	assert_int_equal(set_token(TOKEN_ISSUE, "alice", 0, 100), -EDQUOT);
 }
 
-static void new_keys_end_tokens_and_the_old_secret(void **state ATTR_UNUSED)
+static void new_keys_end_tokens_and_the_old_secret(void **)
 {
 	uint64_t token;
 
@@ -183,7 +183,7 @@ static void new_keys_end_tokens_and_the_old_secret(void **state ATTR_UNUSED)
 	assert_false(image_has("sealed-OLD"));
 }
 
-static void no_order_of_records_damages_the_tree(void **state ATTR_UNUSED)
+static void no_order_of_records_damages_the_tree(void **)
 {
 	static const char *const words[] = { "a", "b", "a-longer-one", "?",
 					     "" };

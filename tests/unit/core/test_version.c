@@ -33,7 +33,7 @@ static size_t of(const char *text)
 	return stored(text, strlen(text));
 }
 
-static void the_digits_of_an_etag_take_half(void **state ATTR_UNUSED)
+static void the_digits_of_an_etag_take_half(void **)
 {
 	assert_int_equal(of(MD5), 17);
 	assert_int_equal(of(MD5 "-12"), 20);
@@ -41,7 +41,7 @@ static void the_digits_of_an_etag_take_half(void **state ATTR_UNUSED)
 	assert_int_equal(of(MD5 "-1234567890123456789012345678901"), 65);
 }
 
-static void the_digits_of_a_local_version_take_half(void **state ATTR_UNUSED)
+static void the_digits_of_a_local_version_take_half(void **)
 {
 	assert_int_equal(of("8126466-110000-1700000000.123456789-"
 			    "1700000001.123456789"),
@@ -51,7 +51,7 @@ static void the_digits_of_a_local_version_take_half(void **state ATTR_UNUSED)
 			 1 + 29);
 }
 
-static void other_versions_are_stored_verbatim(void **state ATTR_UNUSED)
+static void other_versions_are_stored_verbatim(void **)
 {
 	char most[VERSION_MAX];
 
@@ -70,7 +70,7 @@ static void other_versions_are_stored_verbatim(void **state ATTR_UNUSED)
 	assert_int_equal(stored(most, sizeof(most)), 65);
 }
 
-static void a_verbatim_version_is_read(void **state ATTR_UNUSED)
+static void a_verbatim_version_is_read(void **)
 {
 	const struct stored_version v = { (const unsigned char *)"\x20" MD5 };
 	char buf[VERSION_MAX];
@@ -81,7 +81,7 @@ static void a_verbatim_version_is_read(void **state ATTR_UNUSED)
 }
 
 /* Tries every length, and every byte value at every position. */
-static void every_version_survives_a_round_trip(void **state ATTR_UNUSED)
+static void every_version_survives_a_round_trip(void **)
 {
 	static const char digits[] = "0123456789abcdef-.";
 	char text[VERSION_MAX];
@@ -102,7 +102,7 @@ static void every_version_survives_a_round_trip(void **state ATTR_UNUSED)
 		}
 }
 
-static void different_versions_compare_unequal(void **state ATTR_UNUSED)
+static void different_versions_compare_unequal(void **)
 {
 	const schema_bytes v = { MD5, 32 };
 	unsigned char at[VERSION_MAX + 1];

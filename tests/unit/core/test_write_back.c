@@ -7,8 +7,7 @@
 
 #include "core/namespace/policy/rules.h"
 
-static void a_temporary_file_over_another_costs_one_put(
-	void **state ATTR_UNUSED)
+static void a_temporary_file_over_another_costs_one_put(void **)
 {
 	const uint64_t old = get("/m/f").id;
 	struct persist_op_view s;
@@ -37,8 +36,7 @@ static void a_temporary_file_over_another_costs_one_put(
 	assert_int_equal(get("/m/f").persistence, PERSISTED);
 }
 
-static void a_rename_brings_no_older_version_to_the_new_name(
-	void **state ATTR_UNUSED)
+static void a_rename_brings_no_older_version_to_the_new_name(void **)
 {
 	write_file("/m/tmp", 1);
 	claim_all();
@@ -56,8 +54,7 @@ static void a_rename_brings_no_older_version_to_the_new_name(
 	assert_string_equal(pending_ops(), "move f g; ");
 }
 
-static void the_first_put_of_a_file_is_not_made_twice_for_a_rename(
-	void **state ATTR_UNUSED)
+static void the_first_put_of_a_file_is_not_made_twice_for_a_rename(void **)
 {
 	write_file("/m/tmp", 1);
 	claim_all();
@@ -65,8 +62,7 @@ static void the_first_put_of_a_file_is_not_made_twice_for_a_rename(
 	assert_string_equal(pending_ops(), "put tmp; move tmp f; ");
 }
 
-static void a_replaced_file_does_not_follow_one_that_is_being_written(
-	void **state ATTR_UNUSED)
+static void a_replaced_file_does_not_follow_one_that_is_being_written(void **)
 {
 	APPLY(0, create, .at = at("/m/tmp"), .mode = S_IFREG | 0600,
 	      .writing = true, .type = WRITE_ASYNC_THROUGH);
@@ -76,7 +72,7 @@ static void a_replaced_file_does_not_follow_one_that_is_being_written(
 	assert_string_equal(pending_ops(), "delete f g; ");
 }
 
-static void a_commit_is_a_new_id_of_the_same_ino(void **state ATTR_UNUSED)
+static void a_commit_is_a_new_id_of_the_same_ino(void **)
 {
 	const uint64_t first = get("/m/f").id;
 	struct inode_view v;
@@ -98,8 +94,7 @@ static void a_commit_is_a_new_id_of_the_same_ino(void **state ATTR_UNUSED)
 	APPLY(-ESTALE, commit, .ino = first);
 }
 
-static void a_file_outlives_the_generations_of_its_slot(
-	void **state ATTR_UNUSED)
+static void a_file_outlives_the_generations_of_its_slot(void **)
 {
 	const uint64_t ino = get("/m/f").ino;
 	uint64_t ids[6];
@@ -129,8 +124,7 @@ static void a_file_outlives_the_generations_of_its_slot(
 	assert_int_equal(namespace_get_ino(t.ns, ino, &v), -ESTALE);
 }
 
-static void an_entry_changed_while_claimed_is_queued_again(
-	void **state ATTR_UNUSED)
+static void an_entry_changed_while_claimed_is_queued_again(void **)
 {
 	struct backlog_view first, b;
 
@@ -149,7 +143,7 @@ static void an_entry_changed_while_claimed_is_queued_again(
 	assert_int_equal(backlog_below(t.ns, NAMESPACE_ROOT).bytes, 7);
 }
 
-static void other_workers_take_over_a_draft(void **state ATTR_UNUSED)
+static void other_workers_take_over_a_draft(void **)
 {
 	const uint64_t old = get("/m/f").id;
 	const uint32_t worker = 5;
@@ -168,7 +162,7 @@ static void other_workers_take_over_a_draft(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/f").staged.draft, 9);
 }
 
-static void must_cache_is_held_until_it_is_requested(void **state ATTR_UNUSED)
+static void must_cache_is_held_until_it_is_requested(void **)
 {
 	uint64_t ino;
 
@@ -188,8 +182,7 @@ static void must_cache_is_held_until_it_is_requested(void **state ATTR_UNUSED)
 	assert_false(persist_ops_hide_dir(t.ns, get("/m/a").id));
 }
 
-static void a_file_that_the_storage_refuses_keeps_its_bytes(
-	void **state ATTR_UNUSED)
+static void a_file_that_the_storage_refuses_keeps_its_bytes(void **)
 {
 	write_file("/m/\xff", 5);
 	claim_all();
@@ -201,7 +194,7 @@ static void a_file_that_the_storage_refuses_keeps_its_bytes(
 	assert_string_equal(pending_ops(), "put g; ");
 }
 
-static void a_renamed_directory_waits_for_its_move(void **state ATTR_UNUSED)
+static void a_renamed_directory_waits_for_its_move(void **)
 {
 	const schema_bytes b[] = { bytes("x"), bytes("1"), bytes("2") };
 	uint64_t id;
@@ -229,7 +222,7 @@ static void a_renamed_directory_waits_for_its_move(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/y").id, id);
 }
 
-static void a_copied_file_keeps_its_id_and_time(void **state ATTR_UNUSED)
+static void a_copied_file_keeps_its_id_and_time(void **)
 {
 	const schema_bytes b[] = { bytes("x"), bytes("1"), bytes("2") };
 	struct found f = { b[0], S_IFREG | 0644, .mtime_ns = 5,
@@ -250,7 +243,7 @@ static void a_copied_file_keeps_its_id_and_time(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/e/x").mtime_ns, 5);
 }
 
-static void an_owner_that_the_storage_shows_is_learned(void **state ATTR_UNUSED)
+static void an_owner_that_the_storage_shows_is_learned(void **)
 {
 	const struct persist_op_end end = { 1, PERSIST_OP_DONE,
 					    .has_attrs = true };
@@ -268,7 +261,7 @@ static void an_owner_that_the_storage_shows_is_learned(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/d").uid, 4);
 }
 
-static void an_uncertain_version_gets_a_new_id(void **state ATTR_UNUSED)
+static void an_uncertain_version_gets_a_new_id(void **)
 {
 	const uint64_t id = get("/m/f").id;
 
@@ -283,7 +276,7 @@ static void an_uncertain_version_gets_a_new_id(void **state ATTR_UNUSED)
 	assert_non_null(xattr_of("/m/g", "user.a").ptr);
 }
 
-static void journal_only_entries_survive_listings(void **state ATTR_UNUSED)
+static void journal_only_entries_survive_listings(void **)
 {
 	struct inode_view v;
 
@@ -308,7 +301,7 @@ static void journal_only_entries_survive_listings(void **state ATTR_UNUSED)
 	assert_int_equal(tree_id(&t, "/m/g"), 0);
 }
 
-static void a_directory_stays_when_its_last_key_goes(void **state ATTR_UNUSED)
+static void a_directory_stays_when_its_last_key_goes(void **)
 {
 	remove_entry("/m/d", REMOVE_DIRECTORY, -EAGAIN);
 	tree_learn(&t, "/m/d", true, true, 0, "x");
@@ -320,7 +313,7 @@ static void a_directory_stays_when_its_last_key_goes(void **state ATTR_UNUSED)
 	assert_string_equal(pending_ops(), "delete d; ");
 }
 
-static void a_cache_only_removal_is_rediscovered(void **state ATTR_UNUSED)
+static void a_cache_only_removal_is_rediscovered(void **)
 {
 	move("/m/f", "/m/g", 0);
 	APPLY(0, remove, at("/m/g"), REMOVE_FILE, true);
@@ -336,7 +329,7 @@ static void a_cache_only_removal_is_rediscovered(void **state ATTR_UNUSED)
 	assert_true(get("/m").complete_ms);
 }
 
-static void an_abandoned_delete_shows_the_file_again(void **state ATTR_UNUSED)
+static void an_abandoned_delete_shows_the_file_again(void **)
 {
 	remove_entry("/m/f", REMOVE_FILE, 0);
 	end_first(PERSIST_OP_ABANDONED, "", "");
@@ -344,7 +337,7 @@ static void an_abandoned_delete_shows_the_file_again(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m").complete_ms, 0);
 }
 
-static void unpersisted_changes_block_an_unmount(void **state ATTR_UNUSED)
+static void unpersisted_changes_block_an_unmount(void **)
 {
 	char path[32];
 
@@ -377,7 +370,7 @@ static void unpersisted_changes_block_an_unmount(void **state ATTR_UNUSED)
 	tree_unmount(&t, "/m", 0);
 }
 
-static void an_exchange_swaps_policies_too(void **state ATTR_UNUSED)
+static void an_exchange_swaps_policies_too(void **)
 {
 	struct rules rules;
 
@@ -397,8 +390,7 @@ static void an_exchange_swaps_policies_too(void **state ATTR_UNUSED)
 	assert_true(rules.pinned);
 }
 
-static void data_outside_mounts_is_held_and_survives_a_ttl(
-	void **state ATTR_UNUSED)
+static void data_outside_mounts_is_held_and_survives_a_ttl(void **)
 {
 	uint64_t ino;
 
@@ -415,8 +407,7 @@ static void data_outside_mounts_is_held_and_survives_a_ttl(
 	assert_string_equal(tree_names(&t, "/x"), "full ");
 }
 
-static void times_and_groups_are_those_of_a_file_system(
-	void **state ATTR_UNUSED)
+static void times_and_groups_are_those_of_a_file_system(void **)
 {
 	uint64_t was;
 
@@ -438,12 +429,11 @@ static void times_and_groups_are_those_of_a_file_system(
 	assert_int_equal(get("/m/g").ctime_ns, UINT64_C(6000000000));
 }
 
-static void on_found(void *owner ATTR_UNUSED, const char *what ATTR_UNUSED,
-		     uint64_t id ATTR_UNUSED)
+static void on_found(void *, const char *, uint64_t)
 {
 }
 
-static void fsck_finds_wrong_counts(void **state ATTR_UNUSED)
+static void fsck_finds_wrong_counts(void **)
 {
 	uint32_t *counts[4];
 

@@ -7,7 +7,7 @@
 
 #include <time.h>
 
-static void limits_have_their_errors(void **state ATTR_UNUSED)
+static void limits_have_their_errors(void **)
 {
 	char path[5000] = "/m/", *end = path + 2;
 
@@ -42,8 +42,7 @@ static void limits_have_their_errors(void **state ATTR_UNUSED)
 }
 
 /* A rename may make the path of a persisted file too long for a move. */
-static void a_linked_file_beyond_the_longest_path_is_not_removed(
-	void **state ATTR_UNUSED)
+static void a_linked_file_beyond_the_longest_path_is_not_removed(void **)
 {
 	char path[5000] = "/m/d", *end = path + 4, name[300];
 
@@ -63,8 +62,7 @@ static void a_linked_file_beyond_the_longest_path_is_not_removed(
 	persist_all();
 }
 
-static void the_renames_of_one_mount_leave_some_for_another(
-	void **s ATTR_UNUSED)
+static void the_renames_of_one_mount_leave_some_for_another(void **)
 {
 	mount_at("/n", true, 0);
 	write_file("/n/f", 1);
@@ -77,7 +75,7 @@ static void the_renames_of_one_mount_leave_some_for_another(
 	move("/m/f", "/m/g", -EAGAIN);
 }
 
-static void a_quota_limits_unpersisted_bytes(void **state ATTR_UNUSED)
+static void a_quota_limits_unpersisted_bytes(void **)
 {
 	APPLY(0, rule, bytes("/m/d"), GIVEN_QUOTA, { .quota = 10 });
 	write_file("/m/d/a", 6);
@@ -91,7 +89,7 @@ static void a_quota_limits_unpersisted_bytes(void **state ATTR_UNUSED)
 	commit_as("/m/d/b", 10, WRITE_THROUGH, 0);
 }
 
-static void a_whole_window_of_retries_changes_nothing(void **state ATTR_UNUSED)
+static void a_whole_window_of_retries_changes_nothing(void **)
 {
 	uint64_t id = 0;
 
@@ -108,8 +106,7 @@ static void a_whole_window_of_retries_changes_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/f").id >> 32, 3000);
 }
 
-static void the_retries_of_thousands_of_clients_change_nothing(
-	void **state ATTR_UNUSED)
+static void the_retries_of_thousands_of_clients_change_nothing(void **)
 {
 	t.sequence = 1;
 	for (unsigned round = 0; round < 2; round++) {
@@ -120,8 +117,7 @@ static void the_retries_of_thousands_of_clients_change_nothing(
 	assert_int_equal(get("/m/f").id >> 32, 4000);
 }
 
-static void a_full_arena_refuses_changes_and_still_persists(
-	void **state ATTR_UNUSED)
+static void a_full_arena_refuses_changes_and_still_persists(void **)
 {
 	struct journal_record r = {
 		.type = JOURNAL_create,
@@ -181,7 +177,7 @@ static double busy_us(unsigned from, unsigned n)
 	return (cpu_us() - began) / n;
 }
 
-static void a_large_backlog_slows_nothing_down(void **state ATTR_UNUSED)
+static void a_large_backlog_slows_nothing_down(void **)
 {
 	const uint64_t before = t.ns->image->arena.live;
 	const double first = busy_us(0, 5000);

@@ -819,24 +819,24 @@ static void run_all(bool flat)
 	assert_true(seen.exchanges && seen.waits && seen.away);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (running)
 		print_message("# SEED=%u\n", running);
 	return 0;
 }
 
-static void an_object_store_catches_up(void **state ATTR_UNUSED)
+static void an_object_store_catches_up(void **)
 {
 	run_all(true);
 }
 
-static void a_file_system_catches_up(void **state ATTR_UNUSED)
+static void a_file_system_catches_up(void **)
 {
 	run_all(false);
 }

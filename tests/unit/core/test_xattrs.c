@@ -4,7 +4,7 @@
 
 #include "core/acl.h"
 
-static void extended_attributes_are_set_and_removed(void **state ATTR_UNUSED)
+static void extended_attributes_are_set_and_removed(void **)
 {
 	static const char large[XATTR_BYTES_MAX];
 
@@ -43,7 +43,7 @@ static void assert_acl(const char *path, const char *name, schema_bytes acl)
 	assert_memory_equal(xattr_of(path, name).ptr, acl.ptr, acl.len);
 }
 
-static void an_acl_and_the_mode_follow_each_other(void **state ATTR_UNUSED)
+static void an_acl_and_the_mode_follow_each_other(void **)
 {
 	set_xattr("/m/f", ACL_ACCESS_NAME, SHARED(6, 7, 0), 0, 0);
 	assert_int_equal(get("/m/f").mode, S_IFREG | 0670);
@@ -59,7 +59,7 @@ static void an_acl_and_the_mode_follow_each_other(void **state ATTR_UNUSED)
 	set_xattr("/m/f", ACL_DEFAULT_NAME, SHARED(7, 7, 5), 0, -EACCES);
 }
 
-static void a_default_acl_is_inherited(void **state ATTR_UNUSED)
+static void a_default_acl_is_inherited(void **)
 {
 	set_xattr("/m/d", ACL_DEFAULT_NAME, SHARED(7, 7, 5), 0, 0);
 	create("/m/d/e", S_IFDIR | 0777, 0);

@@ -9,14 +9,14 @@
 #define FILES_PER_DIR 1000
 #define TWO_BILLION   (UINT32_C(1) << 31)
 
-static int setup_large(void **state ATTR_UNUSED)
+static int setup_large(void **)
 {
 	tree_open(&t, LARGE_ARENA);
 	mount_at("/m", true, 0);
 	return 0;
 }
 
-static int teardown_large(void **state ATTR_UNUSED)
+static int teardown_large(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);
@@ -62,7 +62,7 @@ static uint32_t slot_of(const char *path)
 }
 
 /* Each directory straddles the end of a zone. */
-static void files_in_every_zone_survive_a_restart(void **state ATTR_UNUSED)
+static void files_in_every_zone_survive_a_restart(void **)
 {
 	static const unsigned zones[] = { 1, 2, 4, 5, 32, 62 };
 
@@ -76,7 +76,7 @@ static void files_in_every_zone_survive_a_restart(void **state ATTR_UNUSED)
 		check_directory(i);
 }
 
-static void a_high_slot_takes_no_more_memory(void **state ATTR_UNUSED)
+static void a_high_slot_takes_no_more_memory(void **)
 {
 	enum { DIRS = 300 };
 	const void *image;
@@ -94,7 +94,7 @@ static void a_high_slot_takes_no_more_memory(void **state ATTR_UNUSED)
 }
 
 /* Untouched extents stand in for the memory of two billion files. */
-static void the_image_grows_beyond_32_gib(void **state ATTR_UNUSED)
+static void the_image_grows_beyond_32_gib(void **)
 {
 	const void *image;
 
@@ -117,8 +117,7 @@ static void the_image_grows_beyond_32_gib(void **state ATTR_UNUSED)
 }
 
 /* The old slots stay in zone 0, so the upgrade moves nothing. */
-static void a_full_namespace_of_0_2_0_grows_after_the_upgrade(
-	void **state ATTR_UNUSED)
+static void a_full_namespace_of_0_2_0_grows_after_the_upgrade(void **)
 {
 	uint64_t id;
 
@@ -141,8 +140,7 @@ static void a_full_namespace_of_0_2_0_grows_after_the_upgrade(
 		check_directory(dir);
 }
 
-static void the_last_slot_and_a_full_zone_refuse_new_files(
-	void **state ATTR_UNUSED)
+static void the_last_slot_and_a_full_zone_refuse_new_files(void **)
 {
 	struct arena_state *zone;
 	uint64_t used;
@@ -159,7 +157,7 @@ static void the_last_slot_and_a_full_zone_refuse_new_files(
 	tree_learn(&t, "/m", false, false, -ENOSPC, "g");
 }
 
-static void a_file_moves_on_to_a_slot_in_another_zone(void **state ATTR_UNUSED)
+static void a_file_moves_on_to_a_slot_in_another_zone(void **)
 {
 	uint64_t ino;
 
@@ -187,7 +185,7 @@ static void assert_refused_with(uint32_t *word, uint32_t value)
 	*word = was;
 }
 
-static void damaged_zones_are_refused(void **state ATTR_UNUSED)
+static void damaged_zones_are_refused(void **)
 {
 	struct image *im = t.ns->image;
 	struct arena_zone *zone;

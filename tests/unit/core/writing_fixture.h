@@ -197,7 +197,7 @@ static inline bool was_invalidated(uint64_t dir, uint64_t id, bool gone)
 }
 
 /* /m contains the file f and the directory d, which has not been listed. */
-static inline int setup(void **state ATTR_UNUSED)
+static inline int setup(void **)
 {
 	tree_open(&t, TREE_ARENA);
 	mount_at("/m", true, 0);
@@ -205,7 +205,7 @@ static inline int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static inline int teardown(void **state ATTR_UNUSED)
+static inline int teardown(void **)
 {
 	namespace_check(t.ns);
 	tree_close(&t);

@@ -22,26 +22,24 @@ static struct {
 	struct frames in, out;
 } t;
 
-static void on_cancel(void *arg ATTR_UNUSED)
+static void on_cancel(void *)
 {
 	t.cancelled++;
 }
 
-static void hold(void *owner ATTR_UNUSED, struct grpc_call *call,
-		 const void *request)
+static void hold(void *, struct grpc_call *call, const void *request)
 {
 	t.calls[t.served++] = call;
 	t.request = request;
 	grpc_on_cancel(call, on_cancel, NULL);
 }
 
-static void on_result(const char *path ATTR_UNUSED, enum grpc_code code,
-		      const char *message ATTR_UNUSED)
+static void on_result(const char *, enum grpc_code code, const char *)
 {
 	t.results[code]++;
 }
 
-static void on_output(void *owner ATTR_UNUSED)
+static void on_output(void *)
 {
 }
 
@@ -92,7 +90,7 @@ static unsigned first_output_stream(void)
 	return t.out.bytes[8];
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct grpc_method methods[] = {
 		{ "/s/Hold", &csi__pair__descriptor, hold }, { 0 }
@@ -106,7 +104,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	grpc_session_free(t.session);
 	for (unsigned i = 0; i < t.served; i++)
@@ -117,7 +115,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void calls_are_answered_in_any_order(void **state ATTR_UNUSED)
+static void calls_are_answered_in_any_order(void **)
 {
 	start_call(1, NULL);
 	start_call(3, NULL);
@@ -140,7 +138,7 @@ static void calls_are_answered_in_any_order(void **state ATTR_UNUSED)
 	assert_true(grpc_server_is_idle(t.server));
 }
 
-static void a_deadline_cancels_the_call(void **state ATTR_UNUSED)
+static void a_deadline_cancels_the_call(void **)
 {
 	start_call(1, "2S");
 	sim_run(t.loop, 1999);
@@ -160,7 +158,7 @@ static void a_deadline_cancels_the_call(void **state ATTR_UNUSED)
 	assert_int_equal(t.results[GRPC_OK], 0);
 }
 
-static void a_reset_or_a_disconnect_cancels_calls(void **state ATTR_UNUSED)
+static void a_reset_or_a_disconnect_cancels_calls(void **)
 {
 	start_call(1, "1H");
 	start_call(3, "1H");
@@ -174,7 +172,7 @@ static void a_reset_or_a_disconnect_cancels_calls(void **state ATTR_UNUSED)
 	assert_int_equal(t.results[GRPC_CANCELLED], 2);
 }
 
-static void a_call_that_is_reset_at_once_is_not_served(void **state ATTR_UNUSED)
+static void a_call_that_is_reset_at_once_is_not_served(void **)
 {
 	frames_add_headers(&t.in, 1, "/s/Hold", NULL);
 	frames_add_message(&t.in, 1, "", 0);
@@ -184,7 +182,7 @@ static void a_call_that_is_reset_at_once_is_not_served(void **state ATTR_UNUSED)
 	assert_true(grpc_server_is_idle(t.server));
 }
 
-static void bad_requests_fail_alone(void **state ATTR_UNUSED)
+static void bad_requests_fail_alone(void **)
 {
 	static const struct {
 		const char *path, *timeout, *data;
@@ -222,7 +220,7 @@ static void bad_requests_fail_alone(void **state ATTR_UNUSED)
 	assert_int_equal(t.served, 1);
 }
 
-static void an_unknown_field_may_have_any_bytes(void **state ATTR_UNUSED)
+static void an_unknown_field_may_have_any_bytes(void **)
 {
 	frames_add_headers(&t.in, 1, "/s/Hold", NULL);
 	frames_add_message(&t.in, 1, "\x1a\3\x12\1\0\x12\0", 7);
@@ -230,7 +228,7 @@ static void an_unknown_field_may_have_any_bytes(void **state ATTR_UNUSED)
 	assert_int_equal(t.served, 1);
 }
 
-static void streams_are_limited(void **state ATTR_UNUSED)
+static void streams_are_limited(void **)
 {
 	for (unsigned i = 0; i < GRPC_MAX_STREAMS + 1; i++)
 		start_call(2 * i + 1, NULL);
@@ -238,7 +236,7 @@ static void streams_are_limited(void **state ATTR_UNUSED)
 	assert_int_equal(t.out.bytes[3], H2_RST_STREAM);
 }
 
-static void cancelled_calls_count_until_answered(void **state ATTR_UNUSED)
+static void cancelled_calls_count_until_answered(void **)
 {
 	for (unsigned i = 0; i < GRPC_MAX_CALLS + 1; i++) {
 		start_call(1, NULL);
@@ -248,7 +246,7 @@ static void cancelled_calls_count_until_answered(void **state ATTR_UNUSED)
 	assert_int_equal(t.results[GRPC_RESOURCE_EXHAUSTED], 1);
 }
 
-static void the_memory_of_requests_is_limited(void **state ATTR_UNUSED)
+static void the_memory_of_requests_is_limited(void **)
 {
 	const unsigned fit = GRPC_MAX_TOTAL_BYTES / GRPC_MAX_REQUEST_BYTES;
 
@@ -261,7 +259,7 @@ static void the_memory_of_requests_is_limited(void **state ATTR_UNUSED)
 	assert_int_equal(t.results[GRPC_RESOURCE_EXHAUSTED], 1);
 }
 
-static void draining_refuses_only_new_calls(void **state ATTR_UNUSED)
+static void draining_refuses_only_new_calls(void **)
 {
 	start_call(1, NULL);
 	grpc_server_drain(t.server);
@@ -282,7 +280,7 @@ static uint64_t timeout_ms(const char *text)
 		       : UINT64_MAX;
 }
 
-static void headers_have_grpcs_formats(void **state ATTR_UNUSED)
+static void headers_have_grpcs_formats(void **)
 {
 	char *message = grpc_encode_message(" 5% of\n\xc3\xa4 ");
 

@@ -6,7 +6,7 @@ static struct plan_node driver, standby;
 static struct plan_mountpoint ours, theirs;
 
 /* Both run and hold the mountpoint.  The driver serves it. */
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	standby = (struct plan_node){ .peer = PLAN_PEER_LISTED,
 				      .peer_fits = true };
@@ -22,13 +22,12 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
 
-static void the_standby_serves_only_if_the_driver_does_not(
-	void **state ATTR_UNUSED)
+static void the_standby_serves_only_if_the_driver_does_not(void **)
 {
 	assert_int_equal(plan_next(&driver, &ours), PLAN_WAIT);
 	assert_int_equal(plan_next(&standby, &theirs), PLAN_WAIT);
@@ -47,7 +46,7 @@ static void the_standby_serves_only_if_the_driver_does_not(
 	assert_int_equal(plan_next(&standby, &theirs), PLAN_WAIT);
 }
 
-static void a_leaving_driver_takes_nothing_back(void **state ATTR_UNUSED)
+static void a_leaving_driver_takes_nothing_back(void **)
 {
 	assert_int_equal(plan_next(&driver, &theirs), PLAN_START);
 	driver.leaving = true;
@@ -56,7 +55,7 @@ static void a_leaving_driver_takes_nothing_back(void **state ATTR_UNUSED)
 	assert_int_equal(plan_next(&driver, &theirs), PLAN_START);
 }
 
-static void only_takeovers_wait_long_or_for_each_other(void **state ATTR_UNUSED)
+static void only_takeovers_wait_long_or_for_each_other(void **)
 {
 	driver.starting = PLAN_TAKEOVERS;
 	assert_int_equal(plan_next(&driver, &theirs), PLAN_WAIT);
@@ -71,8 +70,7 @@ static void only_takeovers_wait_long_or_for_each_other(void **state ATTR_UNUSED)
 	assert_int_equal(plan_next(&driver, &theirs), PLAN_WAIT);
 }
 
-static void a_mountpoint_is_lost_only_if_no_process_can_hold_it(
-	void **state ATTR_UNUSED)
+static void a_mountpoint_is_lost_only_if_no_process_can_hold_it(void **)
 {
 	theirs.holds = theirs.peer_holds = false;
 	assert_int_equal(plan_next(&driver, &theirs), PLAN_START);
@@ -86,8 +84,7 @@ static void a_mountpoint_is_lost_only_if_no_process_can_hold_it(
 	assert_int_equal(plan_next(&driver, &ours), PLAN_REMOVE_LOST);
 }
 
-static void an_unmounted_one_waits_for_the_list_of_the_standby(
-	void **state ATTR_UNUSED)
+static void an_unmounted_one_waits_for_the_list_of_the_standby(void **)
 {
 	const struct plan_mountpoint found = { .phase = PLAN_UNMOUNTED };
 
@@ -99,7 +96,7 @@ static void an_unmounted_one_waits_for_the_list_of_the_standby(
 	assert_true(plan_may_exit(&driver, &found));
 }
 
-static void a_stop_needs_a_ready_server_to_commit(void **state ATTR_UNUSED)
+static void a_stop_needs_a_ready_server_to_commit(void **)
 {
 	theirs.phase = PLAN_STOPPING;
 	driver.leaving = true;
@@ -115,8 +112,7 @@ static void a_stop_needs_a_ready_server_to_commit(void **state ATTR_UNUSED)
 	assert_int_equal(plan_next(&driver, &theirs), PLAN_REMOVE);
 }
 
-static void the_driver_exits_when_the_standby_has_promised_to_stay(
-	void **state ATTR_UNUSED)
+static void the_driver_exits_when_the_standby_has_promised_to_stay(void **)
 {
 	assert_false(plan_may_exit(&driver, &theirs));
 	driver.peer_stays = true;
@@ -131,8 +127,7 @@ static void the_driver_exits_when_the_standby_has_promised_to_stay(
 	assert_false(plan_may_exit(&driver, &ours));
 }
 
-static void the_standby_exits_when_a_staying_driver_has_everything(
-	void **state ATTR_UNUSED)
+static void the_standby_exits_when_a_staying_driver_has_everything(void **)
 {
 	assert_true(plan_may_exit(&standby, &theirs));
 	assert_false(plan_may_exit(&standby, &ours));

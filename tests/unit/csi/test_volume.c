@@ -76,7 +76,7 @@ static void assert_has(const char *message, const char *part)
 		fail_msg("\"%s\" lacks \"%s\"", message, part);
 }
 
-static void paths_are_normalized(void **state ATTR_UNUSED)
+static void paths_are_normalized(void **)
 {
 	static const char *const cases[][2] = {
 		{ "/", "/" },
@@ -99,7 +99,7 @@ static void paths_are_normalized(void **state ATTR_UNUSED)
 	}
 }
 
-static void bad_paths_are_explained(void **state ATTR_UNUSED)
+static void bad_paths_are_explained(void **)
 {
 	char name[CSI_PATH_MAX + 1] = { 0 };
 
@@ -115,7 +115,7 @@ static void bad_paths_are_explained(void **state ATTR_UNUSED)
 	assert_has(ATTRIBUTES("path", name), "fewer than 3000");
 }
 
-static void attributes_work_as_typed(void **state ATTR_UNUSED)
+static void attributes_work_as_typed(void **)
 {
 	assert_string_equal(ATTRIBUTES("csi.storage.k8s.io/pod.name", "p",
 				       "storage.kubernetes.io/x", "y"),
@@ -132,7 +132,7 @@ static void attributes_work_as_typed(void **state ATTR_UNUSED)
 		"/||ro");
 }
 
-static void bad_attributes_are_explained(void **state ATTR_UNUSED)
+static void bad_attributes_are_explained(void **)
 {
 	assert_has(ATTRIBUTES("pth", "/a"), "unknown volume attribute \"pth\"");
 	assert_has(ATTRIBUTES("readOnly", ""), "expected \"true\" or");
@@ -143,7 +143,7 @@ static void bad_attributes_are_explained(void **state ATTR_UNUSED)
 		   "remove writeType");
 }
 
-static void capabilities_decide_the_options(void **state ATTR_UNUSED)
+static void capabilities_decide_the_options(void **)
 {
 	assert_string_equal(PARSE(.mode = 2), "/||ro");
 	assert_string_equal(PARSE(.mode = 3, .group = "0"),
@@ -183,7 +183,7 @@ static int read_token(const char *key, const char *value, char **out,
 	return csi_volume_token(&list, n, out, err);
 }
 
-static void tokens_lose_their_addresses(void **state ATTR_UNUSED)
+static void tokens_lose_their_addresses(void **)
 {
 	struct join_token t = { .id = 7, .masters = "127.0.0.1:1" };
 	char *text = join_token_format(&t), *token;
@@ -203,7 +203,7 @@ static void tokens_lose_their_addresses(void **state ATTR_UNUSED)
 	free(text);
 }
 
-static void missing_tokens_are_explained(void **state ATTR_UNUSED)
+static void missing_tokens_are_explained(void **)
 {
 	static const char *const cases[][3] = {
 		{ NULL, NULL, "nodePublishSecretRef" },

@@ -239,22 +239,22 @@ static void answer(struct cluster_call *call, struct fake *f)
 	}
 }
 
-const char *client_host(const struct client *c ATTR_UNUSED)
+const char *client_host(const struct client *)
 {
 	return "here";
 }
 
-bool client_is_restricted(const struct client *c ATTR_UNUSED)
+bool client_is_restricted(const struct client *)
 {
 	return false;
 }
 
-bool client_is_user(const struct client *c ATTR_UNUSED)
+bool client_is_user(const struct client *)
 {
 	return false;
 }
 
-bool client_is_revoked(const struct client *c ATTR_UNUSED)
+bool client_is_revoked(const struct client *)
 {
 	return false;
 }
@@ -343,59 +343,47 @@ void client_run(struct client *c, struct cluster_call *call,
 	loop_timer_start(c->loop, &f->timer, held_ms, on_call);
 }
 
-uint64_t client_in_use_ms(const struct client *c ATTR_UNUSED)
+uint64_t client_in_use_ms(const struct client *)
 {
 	return CLIENT_IN_USE_MS;
 }
 
-void client_note_use(struct client *c ATTR_UNUSED,
-		     struct client_file file ATTR_UNUSED)
+void client_note_use(struct client *, struct client_file)
 {
 }
 
-void client_in_use(struct client *c ATTR_UNUSED,
-		   const struct client_file *files ATTR_UNUSED,
-		   size_t n ATTR_UNUSED)
+void client_in_use(struct client *, const struct client_file *, size_t)
 {
 }
 
-void client_set_open_files(struct client *c ATTR_UNUSED,
-			   bool (*is_open)(void *, uint64_t) ATTR_UNUSED,
-			   void *owner ATTR_UNUSED)
+void client_set_open_files(struct client *, bool (*)(void *, uint64_t), void *)
 {
 }
 
-void client_keep_tree(struct client *c ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+void client_keep_tree(struct client *, uint64_t)
 {
 }
 
-void client_opened(struct client *c ATTR_UNUSED,
-		   const struct client_file *files ATTR_UNUSED,
-		   size_t n ATTR_UNUSED)
+void client_opened(struct client *, const struct client_file *, size_t)
 {
 }
 
-void client_store_tickets(struct client *c ATTR_UNUSED,
-			  void *memory ATTR_UNUSED, size_t len ATTR_UNUSED)
+void client_store_tickets(struct client *, void *, size_t)
 {
 }
 
-uint64_t client_keep_ticket(struct client *c ATTR_UNUSED,
-			    uint64_t id ATTR_UNUSED, uint64_t saved)
+uint64_t client_keep_ticket(struct client *, uint64_t, uint64_t saved)
 {
 	return saved;
 }
 
-void client_certify(struct client *c ATTR_UNUSED,
-		    struct cluster_call *call ATTR_UNUSED,
-		    schema_bytes public_key ATTR_UNUSED,
-		    const struct principal *to ATTR_UNUSED,
-		    cluster_done_fn done ATTR_UNUSED)
+void client_certify(struct client *, struct cluster_call *, schema_bytes,
+		    const struct principal *, cluster_done_fn)
 {
 	abort(); /* No program of these tests asks for a certificate. */
 }
 
-void client_hurry(struct cluster_call *call ATTR_UNUSED)
+void client_hurry(struct cluster_call *)
 {
 }
 
@@ -444,37 +432,31 @@ void client_read(struct client *c, struct client_read *read,
 				 read->id == FAKE_SLOW ? 20 : 0, on_read);
 }
 
-bool client_is_far(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+bool client_is_far(struct client *, uint64_t)
 {
 	return false;
 }
 
-bool client_home_is_near(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED,
-			 uint64_t offset ATTR_UNUSED)
+bool client_home_is_near(struct client *, uint64_t, uint64_t)
 {
 	return false;
 }
 
-bool client_read_can_open(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED,
-			  uint64_t length ATTR_UNUSED)
+bool client_read_can_open(struct client *, uint64_t, uint64_t)
 {
 	return false;
 }
 
-void client_opens_without_replica(struct client *c ATTR_UNUSED,
-				  uint64_t id ATTR_UNUSED,
-				  uint64_t length ATTR_UNUSED)
+void client_opens_without_replica(struct client *, uint64_t, uint64_t)
 {
 }
 
-bool client_reads_locally(const struct client *c ATTR_UNUSED,
-			  uint64_t id ATTR_UNUSED)
+bool client_reads_locally(const struct client *, uint64_t)
 {
 	return false;
 }
 
-void client_follow_twin(struct client *c ATTR_UNUSED,
-			const struct client_read *read ATTR_UNUSED)
+void client_follow_twin(struct client *, const struct client_read *)
 {
 }
 
@@ -520,12 +502,11 @@ void client_fetch_ahead(struct client *c, struct client_ahead *ahead,
 	loop_post(c->loop, &ahead->call.task, on_ahead);
 }
 
-void client_ahead_cancel(struct client_ahead *ahead ATTR_UNUSED)
+void client_ahead_cancel(struct client_ahead *)
 {
 }
 
-void client_expect_reads(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED,
-			 uint64_t from ATTR_UNUSED, uint64_t to ATTR_UNUSED)
+void client_expect_reads(struct client *, uint64_t, uint64_t, uint64_t)
 {
 }
 
@@ -534,7 +515,7 @@ void client_open_cancel(struct client_open *open)
 	fake_cancel((void *)open->call.request, on_open);
 }
 
-struct client_grant *client_grant_get(struct client *c ATTR_UNUSED, uint64_t id)
+struct client_grant *client_grant_get(struct client *, uint64_t id)
 {
 	struct client_grant *g = &grants[id == FAKE_BROKEN];
 
@@ -554,32 +535,28 @@ struct client_grant *client_grant_share(struct client *c, uint64_t id)
 	return client_grant_get(c, id);
 }
 
-bool client_grant_is_trusted(const struct client *c ATTR_UNUSED,
-			     const struct client_grant *g ATTR_UNUSED)
+bool client_grant_is_trusted(const struct client *, const struct client_grant *)
 {
 	return true;
 }
 
-bool client_grant_ask(struct client *c ATTR_UNUSED,
-		      struct client_grant_ask *ask ATTR_UNUSED)
+bool client_grant_ask(struct client *, struct client_grant_ask *)
 {
 	return false;
 }
 
-void client_grant_late(struct client *c ATTR_UNUSED,
-		       const struct client_read *read ATTR_UNUSED)
+void client_grant_late(struct client *, const struct client_read *)
 {
 }
 
 /* So a mountpoint over this double has one loop. */
-bool client_knows_workers(struct client *c ATTR_UNUSED)
+bool client_knows_workers(struct client *)
 {
 	return false;
 }
 
-struct client *client_twin(const struct client *c ATTR_UNUSED,
-			   struct loop *loop ATTR_UNUSED,
-			   const char *const *masters ATTR_UNUSED)
+struct client *client_twin(const struct client *, struct loop *,
+			   const char *const *)
 {
 	abort();
 }
@@ -605,26 +582,23 @@ struct client *fake_client_new(struct loop *loop)
 
 /* This cluster has no workers that serve names, so the leader answers. */
 
-struct shared_names *shared_names_new(struct client *client ATTR_UNUSED,
-				      struct leases *leases ATTR_UNUSED,
-				      struct names *names ATTR_UNUSED)
+struct shared_names *shared_names_new(struct client *, struct leases *,
+				      struct names *)
 {
 	return NULL;
 }
 
-void shared_names_close(struct shared_names *s ATTR_UNUSED)
+void shared_names_close(struct shared_names *)
 {
 }
 
-bool shared_names_run(struct shared_names *s ATTR_UNUSED,
-		      struct cluster_call *call ATTR_UNUSED,
-		      const struct client_operation *operation ATTR_UNUSED,
-		      cluster_done_fn done ATTR_UNUSED)
+bool shared_names_run(struct shared_names *, struct cluster_call *,
+		      const struct client_operation *, cluster_done_fn)
 {
 	return false;
 }
 
-bool shared_names_answered(const struct cluster_call *call ATTR_UNUSED)
+bool shared_names_answered(const struct cluster_call *)
 {
 	return false;
 }

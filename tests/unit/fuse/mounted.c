@@ -30,26 +30,21 @@ enum { TOO_LONG_S = 60 };
 /* The mountpoint is read-only.  These stubs keep the code for writing, which
  * needs the real client, out of the tests. */
 
-bool deferred_has_file(const struct fs_writes *writes ATTR_UNUSED,
-		       fuse_ino_t node ATTR_UNUSED)
+bool deferred_has_file(const struct fs_writes *, fuse_ino_t)
 {
 	return false;
 }
 
-bool deferred_has_attrs(const struct fs_writes *writes ATTR_UNUSED,
-			fuse_ino_t node ATTR_UNUSED)
+bool deferred_has_attrs(const struct fs_writes *, fuse_ino_t)
 {
 	return false;
 }
 
-void writable_hurry(const struct fs_writes *writes ATTR_UNUSED,
-		    fuse_ino_t node ATTR_UNUSED, const void *waiter ATTR_UNUSED)
+void writable_hurry(const struct fs_writes *, fuse_ino_t, const void *)
 {
 }
 
-void deferred_wait_file(struct fs_writes *writes ATTR_UNUSED,
-			fuse_ino_t node ATTR_UNUSED,
-			fs_done_fn done ATTR_UNUSED, void *arg ATTR_UNUSED)
+void deferred_wait_file(struct fs_writes *, fuse_ino_t, fs_done_fn, void *)
 {
 	abort();
 }
@@ -59,27 +54,24 @@ void deferred_reply_status(fuse_req_t req)
 	fuse_reply_err(req, ENOTTY);
 }
 
-void open_writes_reply_list(fuse_req_t req, const void *in ATTR_UNUSED,
-			    size_t size ATTR_UNUSED)
+void open_writes_reply_list(fuse_req_t req, const void *, size_t)
 {
 	fuse_reply_err(req, ENOTTY);
 }
 
-void open_writes_reply_commit(fuse_req_t req, const void *in ATTR_UNUSED,
-			      size_t size ATTR_UNUSED)
+void open_writes_reply_commit(fuse_req_t req, const void *, size_t)
 {
 	fuse_reply_err(req, ENOTTY);
 }
 
-void own_copy_note_gone(struct coherence *coherence ATTR_UNUSED,
-			uint64_t id ATTR_UNUSED)
+void own_copy_note_gone(struct coherence *, uint64_t)
 {
 }
 
 /* What a test that hangs must leave behind as any other: nothing. */
 static struct mounted *the_one;
 
-static void on_alarm(int sig ATTR_UNUSED)
+static void on_alarm(int)
 {
 	umount2(the_one->point, MNT_DETACH);
 	kill(the_one->child, SIGKILL);
@@ -87,7 +79,7 @@ static void on_alarm(int sig ATTR_UNUSED)
 	abort();
 }
 
-static void on_ended(void *owner ATTR_UNUSED)
+static void on_ended(void *)
 {
 	_exit(0);
 }
@@ -209,8 +201,8 @@ void mounted_teardown(struct mounted *m)
 
 const char *mounted_path(const struct mounted *m, const char *name)
 {
-	static __thread char paths[4][4200];
-	static __thread unsigned i;
+	static thread_local char paths[4][4200];
+	static thread_local unsigned i;
 	char *path = paths[i++ % 4];
 
 	snprintf(path, sizeof(paths[0]), "%s/%s", m->point, name);

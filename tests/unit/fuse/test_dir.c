@@ -14,35 +14,35 @@
 
 static struct mounted m;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	m = (struct mounted){ .ttl_ms = 1000 };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int setup_without_ttl(void **state ATTR_UNUSED)
+static int setup_without_ttl(void **)
 {
 	m = (struct mounted){ .ttl_ms = 0 };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int setup_short_ttl(void **state ATTR_UNUSED)
+static int setup_short_ttl(void **)
 {
 	m = (struct mounted){ .ttl_ms = 400 };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int setup_subtree(void **state ATTR_UNUSED)
+static int setup_subtree(void **)
 {
 	m = (struct mounted){ .ttl_ms = 1000, .path = "/sub" };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	mounted_teardown(&m);
 	return 0;
@@ -67,8 +67,7 @@ static int read_some(DIR *d, int next, int n)
 	return next;
 }
 
-static void a_wide_directory_is_listed_whole_and_in_order(
-	void **state ATTR_UNUSED)
+static void a_wide_directory_is_listed_whole_and_in_order(void **)
 {
 	DIR *d;
 
@@ -82,7 +81,7 @@ static void a_wide_directory_is_listed_whole_and_in_order(
 	closedir(d);
 }
 
-static void a_listing_goes_on_in_the_next_child(void **state ATTR_UNUSED)
+static void a_listing_goes_on_in_the_next_child(void **)
 {
 	int next = 0, kills = 0;
 	DIR *d;
@@ -102,7 +101,7 @@ static void a_listing_goes_on_in_the_next_child(void **state ATTR_UNUSED)
 	closedir(d);
 }
 
-static void telldir_finds_its_place_again(void **state ATTR_UNUSED)
+static void telldir_finds_its_place_again(void **)
 {
 	long place;
 	DIR *d;
@@ -119,7 +118,7 @@ static void telldir_finds_its_place_again(void **state ATTR_UNUSED)
 	closedir(d);
 }
 
-static void dot_and_dotdot_come_first(void **state ATTR_UNUSED)
+static void dot_and_dotdot_come_first(void **)
 {
 	const struct dirent *e;
 	DIR *d;
@@ -139,7 +138,7 @@ static void dot_and_dotdot_come_first(void **state ATTR_UNUSED)
 }
 
 /* ls -l: each entry has its attributes, whether they came along or not. */
-static void entries_have_their_attributes(void **state ATTR_UNUSED)
+static void entries_have_their_attributes(void **)
 {
 	const struct dirent *e;
 	struct stat st;
@@ -161,7 +160,7 @@ static void entries_have_their_attributes(void **state ATTR_UNUSED)
 	closedir(d);
 }
 
-static void a_subtree_is_shown_as_the_root(void **state ATTR_UNUSED)
+static void a_subtree_is_shown_as_the_root(void **)
 {
 	const struct dirent *e;
 	struct stat st;
@@ -181,7 +180,7 @@ static void a_subtree_is_shown_as_the_root(void **state ATTR_UNUSED)
 	assert_int_equal(n, 7);
 }
 
-static void a_subtree_is_found_by_each_child(void **state ATTR_UNUSED)
+static void a_subtree_is_found_by_each_child(void **)
 {
 	struct stat st;
 
@@ -218,8 +217,7 @@ static bool costs_a_question(const char *name)
 	return asked() != before;
 }
 
-static void without_leases_a_name_is_asked_for_once_a_ttl(
-	void **state ATTR_UNUSED)
+static void without_leases_a_name_is_asked_for_once_a_ttl(void **)
 {
 	if (!m.dir)
 		skip();
@@ -243,7 +241,7 @@ static bool the_next_costs_a_question(int i)
 }
 
 /* On a busy machine the answer may be too old by then. */
-static void a_name_is_told_with_the_one_before_it(void **state ATTR_UNUSED)
+static void a_name_is_told_with_the_one_before_it(void **)
 {
 	int i = 0;
 
@@ -280,7 +278,7 @@ static bool outlives_its_page(void)
 }
 
 /* On a busy machine it was another page. */
-static void what_an_old_page_says_ends_with_its_ttl(void **state ATTR_UNUSED)
+static void what_an_old_page_says_ends_with_its_ttl(void **)
 {
 	int tries = 0;
 

@@ -16,17 +16,17 @@ static char text[LEN];
 static uint64_t page, invalidated;
 static bool busy;
 
-static bool is_busy(struct erased_writes *which ATTR_UNUSED)
+static bool is_busy(struct erased_writes *)
 {
 	return busy;
 }
 
-static void invalidate(struct erased_writes *which ATTR_UNUSED, uint64_t offset)
+static void invalidate(struct erased_writes *, uint64_t offset)
 {
 	invalidated = offset;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct erased_writes_ops ops = { is_busy, invalidate };
 
@@ -39,7 +39,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	erased_writes_close(&e);
 	sim_free(loop);
@@ -51,7 +51,7 @@ static bool append(const char *bytes)
 	return erased_writes_admit(&e, WRITER, SIZE, bytes, LEN);
 }
 
-static void each_new_size_refuses_one_attempt(void **state ATTR_UNUSED)
+static void each_new_size_refuses_one_attempt(void **)
 {
 	erased_writes_note_size(&e, 1, SIZE, READER, page);
 	erased_writes_note_size(&e, 2, SIZE, READER, page);
@@ -63,7 +63,7 @@ static void each_new_size_refuses_one_attempt(void **state ATTR_UNUSED)
 	assert_false(append(zeros)); /* This is another write. */
 }
 
-static void a_partly_erased_write_is_refused(void **state ATTR_UNUSED)
+static void a_partly_erased_write_is_refused(void **)
 {
 	erased_writes_note_size(&e, 1, SIZE, READER, page);
 	memset(text + 128 - SIZE, 0, 63);
@@ -72,7 +72,7 @@ static void a_partly_erased_write_is_refused(void **state ATTR_UNUSED)
 	assert_false(append(text));
 }
 
-static void zeros_elsewhere_are_admitted(void **state ATTR_UNUSED)
+static void zeros_elsewhere_are_admitted(void **)
 {
 	erased_writes_note_size(&e, 1, SIZE, READER, 2 * page);
 	erased_writes_note_size(&e, 2, page, READER, 2 * page);
@@ -80,7 +80,7 @@ static void zeros_elsewhere_are_admitted(void **state ATTR_UNUSED)
 	assert_true(erased_writes_admit(&e, WRITER, page, zeros, LEN));
 }
 
-static void only_a_valid_page_can_be_erased(void **state ATTR_UNUSED)
+static void only_a_valid_page_can_be_erased(void **)
 {
 	erased_writes_note_size(&e, 1, SIZE, READER, 0);
 	erased_writes_note_filled(&e, 1, 2 * page);
@@ -89,7 +89,7 @@ static void only_a_valid_page_can_be_erased(void **state ATTR_UNUSED)
 	assert_false(append(zeros));
 }
 
-static void only_another_thread_can_erase(void **state ATTR_UNUSED)
+static void only_another_thread_can_erase(void **)
 {
 	erased_writes_note_size(&e, 1, SIZE, WRITER, page);
 	assert_true(append(zeros));
@@ -98,7 +98,7 @@ static void only_another_thread_can_erase(void **state ATTR_UNUSED)
 	assert_false(append(zeros));
 }
 
-static void unknown_threads_may_differ(void **state ATTR_UNUSED)
+static void unknown_threads_may_differ(void **)
 {
 	erased_writes_note_size(&e, 1, SIZE, UNKNOWN, page);
 	assert_false(erased_writes_admit(&e, UNKNOWN, SIZE, zeros, LEN));
@@ -106,7 +106,7 @@ static void unknown_threads_may_differ(void **state ATTR_UNUSED)
 	assert_true(erased_writes_admit(&e, UNKNOWN, SIZE, text, LEN));
 }
 
-static void a_size_expires_while_the_node_is_idle(void **state ATTR_UNUSED)
+static void a_size_expires_while_the_node_is_idle(void **)
 {
 	erased_writes_note_size(&e, 1, SIZE, READER, page);
 	busy = true;

@@ -1,6 +1,5 @@
 #include "lib/test.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +16,7 @@ static const struct row {
 #undef ERROR_ROW
 };
 
-static void each_cause_has_its_errno(void **state ATTR_UNUSED)
+static void each_cause_has_its_errno(void **)
 {
 	size_t i;
 
@@ -28,7 +27,7 @@ static void each_cause_has_its_errno(void **state ATTR_UNUSED)
 }
 
 /* A code of the protocol that nobody thought of would be a silent EIO. */
-static void each_code_of_ours_has_a_row(void **state ATTR_UNUSED)
+static void each_code_of_ours_has_a_row(void **)
 {
 	static const int codes[] = {
 #define ERR_CODE(name, wire, number, text) ERR_##name,
@@ -45,7 +44,7 @@ static void each_code_of_ours_has_a_row(void **state ATTR_UNUSED)
 	}
 }
 
-static void what_nobody_thought_of_is_eio(void **state ATTR_UNUSED)
+static void what_nobody_thought_of_is_eio(void **)
 {
 	assert_int_equal(fuse_errno(-EUSERS), EIO);
 	assert_int_equal(fuse_errno(0), EIO);
@@ -65,7 +64,7 @@ static bool is_repeated(size_t i, bool cause)
 }
 
 /* acached-errors(7) has each errno with its causes; `make doc` writes it. */
-static void the_document_says_the_same(void **state ATTR_UNUSED)
+static void the_document_says_the_same(void **)
 {
 	size_t i, k, size;
 	char *text;

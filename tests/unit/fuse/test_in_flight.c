@@ -14,7 +14,7 @@ static struct fixture {
 	uint64_t sum;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .j = calloc(1, sizeof(*f.j)) };
 	f.more = mmap(NULL, sizeof(*f.more), PROT_READ | PROT_WRITE,
@@ -22,7 +22,7 @@ static int setup(void **state ATTR_UNUSED)
 	return f.j && f.more != MAP_FAILED ? 0 : -1;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	free(f.j);
 	munmap(f.more, sizeof(*f.more));
@@ -63,7 +63,7 @@ static void replay(void)
 	assert_int_equal(f.lost, f.may_lose);
 }
 
-static void what_was_not_answered_comes_again_once(void **state ATTR_UNUSED)
+static void what_was_not_answered_comes_again_once(void **)
 {
 	keep(2, 48);
 	keep(4, 504);
@@ -77,7 +77,7 @@ static void what_was_not_answered_comes_again_once(void **state ATTR_UNUSED)
 }
 
 /* An old request that hangs keeps its slot; its place's next user moves on. */
-static void a_place_in_use_is_gone_round(void **state ATTR_UNUSED)
+static void a_place_in_use_is_gone_round(void **)
 {
 	const uint64_t lap = 2 * IN_FLIGHT_SLOTS;
 	uint64_t i;
@@ -89,8 +89,7 @@ static void a_place_in_use_is_gone_round(void **state ATTR_UNUSED)
 	assert_int_equal(f.sum, 64 * 10 + lap * 64 * 63 / 2);
 }
 
-static void a_thousand_that_hang_do_not_crowd_others_out(
-	void **state ATTR_UNUSED)
+static void a_thousand_that_hang_do_not_crowd_others_out(void **)
 {
 	const uint64_t lap = 2 * IN_FLIGHT_SLOTS;
 	uint64_t i;
@@ -105,7 +104,7 @@ static void a_thousand_that_hang_do_not_crowd_others_out(
 	assert_int_equal(f.sum, 1024 * 1025 + 4 + lap);
 }
 
-static void only_the_last_read_may_be_missing(void **state ATTR_UNUSED)
+static void only_the_last_read_may_be_missing(void **)
 {
 	char request[48] = { 0 };
 	struct fuse_in_header *head = (void *)request;
@@ -124,8 +123,7 @@ static void only_the_last_read_may_be_missing(void **state ATTR_UNUSED)
 	assert_int_equal(f.replayed, 1);
 }
 
-static void long_requests_come_whole_or_are_known_to_be_lost(
-	void **state ATTR_UNUSED)
+static void long_requests_come_whole_or_are_known_to_be_lost(void **)
 {
 	uint64_t i;
 

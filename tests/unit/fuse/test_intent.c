@@ -30,7 +30,7 @@ int __wrap_uname(struct utsname *u)
 	return 0;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	release = "5.7.0";
 	child = 0;
@@ -41,7 +41,7 @@ static int setup(void **state ATTR_UNUSED)
 	return mkfifo(fifo, 0600);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (child > 0) {
 		kill(child, SIGKILL);
@@ -61,8 +61,7 @@ static void await_intent(enum intent wanted)
 	}
 }
 
-static void a_caller_that_is_not_asleep_is_not_taken_for_a_writer(
-	void **state ATTR_UNUSED)
+static void a_caller_that_is_not_asleep_is_not_taken_for_a_writer(void **)
 {
 	const time_t end = time(NULL) + DEADLINE_S;
 
@@ -73,8 +72,7 @@ static void a_caller_that_is_not_asleep_is_not_taken_for_a_writer(
 	await_intent(INTENT_RUNNING);
 }
 
-static void a_reader_is_recognized_only_where_that_cannot_deadlock(
-	void **state ATTR_UNUSED)
+static void a_reader_is_recognized_only_where_that_cannot_deadlock(void **)
 {
 	child = fork();
 	if (!child) {
@@ -102,7 +100,7 @@ static bool refusal_is_remembered(void)
 	       proc_is_refused(path, REFUSAL_OF_TRACING);
 }
 
-static void a_refused_trace_is_remembered(void **state ATTR_UNUSED)
+static void a_refused_trace_is_remembered(void **)
 {
 	int status;
 
@@ -114,7 +112,7 @@ static void a_refused_trace_is_remembered(void **state ATTR_UNUSED)
 	assert_int_equal(status, 0);
 }
 
-static void a_refused_file_does_not_hide_others(void **state ATTR_UNUSED)
+static void a_refused_file_does_not_hide_others(void **)
 {
 	proc_refusal_note("/proc/self/maps", REFUSAL_OF_FILE, EMFILE);
 	assert_false(proc_is_refused("/proc/self/maps", REFUSAL_OF_FILE));

@@ -16,7 +16,7 @@ static struct loop *loop;
 static struct open_files open;
 static struct nodes t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memory = memfd_create("nodes", MFD_CLOEXEC);
 	loop = sim_new();
@@ -24,7 +24,7 @@ static int setup(void **state ATTR_UNUSED)
 	return nodes_init(&t, &open, memory);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	nodes_close(&t);
 	open_files_close(&open);
@@ -69,7 +69,7 @@ static uint64_t open_node(const struct node *n)
 			      (struct backing){ 0 }, 0);
 }
 
-static void a_late_reply_does_not_revert_a_node(void **state ATTR_UNUSED)
+static void a_late_reply_does_not_revert_a_node(void **)
 {
 	struct node *n = written(INO);
 
@@ -80,8 +80,7 @@ static void a_late_reply_does_not_revert_a_node(void **state ATTR_UNUSED)
 	assert_false(node_has_outdated_pages(n));
 }
 
-static void an_idle_node_takes_the_version_of_another_host(
-	void **state ATTR_UNUSED)
+static void an_idle_node_takes_the_version_of_another_host(void **)
 {
 	struct node *n = written(INO);
 
@@ -92,7 +91,7 @@ static void an_idle_node_takes_the_version_of_another_host(
 	assert_null(nodes_of_version(&t, version(INO, 1).id));
 }
 
-static void readers_keep_their_node_and_version(void **state ATTR_UNUSED)
+static void readers_keep_their_node_and_version(void **)
 {
 	struct node *n = written(INO);
 
@@ -104,7 +103,7 @@ static void readers_keep_their_node_and_version(void **state ATTR_UNUSED)
 	assert_int_equal(node_attr(n).length, 100);
 }
 
-static void a_node_with_a_writer_stays_bound(void **state ATTR_UNUSED)
+static void a_node_with_a_writer_stays_bound(void **)
 {
 	struct node *n = written(INO);
 
@@ -118,7 +117,7 @@ static void a_node_with_a_writer_stays_bound(void **state ATTR_UNUSED)
 	assert_int_equal(node_attr(n).length, 7);
 }
 
-static void the_next_process_finds_what_was_saved(void **state ATTR_UNUSED)
+static void the_next_process_finds_what_was_saved(void **)
 {
 	const struct attr a = version(6, 0);
 	const uint64_t alias = nodes_add(&t, 0, &a)->s.id;
@@ -132,7 +131,7 @@ static void the_next_process_finds_what_was_saved(void **state ATTR_UNUSED)
 	assert_int_not_equal(nodes_add(&t, 0, &a)->s.id, alias);
 }
 
-static void no_file_has_the_id_of_an_alias(void **state ATTR_UNUSED)
+static void no_file_has_the_id_of_an_alias(void **)
 {
 	const struct attr a = version(6, 0);
 
@@ -146,8 +145,7 @@ static struct node *after_restart(uint64_t id)
 	return nodes_get(&t, id);
 }
 
-static void states_survive_a_restart_except_invalidations(
-	void **state ATTR_UNUSED)
+static void states_survive_a_restart_except_invalidations(void **)
 {
 	struct node *n = written(INO);
 
@@ -176,8 +174,7 @@ static void states_survive_a_restart_except_invalidations(
 }
 
 /* Release 0.2.0 stores six booleans from byte 96 of struct node_state on. */
-static void the_flags_of_release_0_2_0_keep_their_meaning(
-	void **state ATTR_UNUSED)
+static void the_flags_of_release_0_2_0_keep_their_meaning(void **)
 {
 	enum { BOUND, REMOVED, EDITED, ANEW, UNOPENED, PAGES_OLD, FLAGS };
 	struct node n = { 0 };
@@ -199,7 +196,7 @@ static void the_flags_of_release_0_2_0_keep_their_meaning(
 	}
 }
 
-static void only_unused_nodes_are_evicted(void **state ATTR_UNUSED)
+static void only_unused_nodes_are_evicted(void **)
 {
 	uint64_t ino;
 

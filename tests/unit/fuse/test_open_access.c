@@ -25,7 +25,7 @@ static enum verdict opens(const struct caller *c, uint32_t mode, int flags)
 	return caller_may_open(c, &file, (schema_bytes){ 0 }, flags);
 }
 
-static void groups_and_capabilities_count(void **state ATTR_UNUSED)
+static void groups_and_capabilities_count(void **)
 {
 	struct caller c = member;
 
@@ -39,15 +39,14 @@ static void groups_and_capabilities_count(void **state ATTR_UNUSED)
 	assert_int_equal(opens(&c, 0600, O_RDWR), VERDICT_ALLOWED);
 }
 
-static void unknown_groups_are_not_guessed(void **state ATTR_UNUSED)
+static void unknown_groups_are_not_guessed(void **)
 {
 	assert_int_equal(opens(&hidden, 0666, O_RDWR), VERDICT_ALLOWED);
 	assert_int_equal(opens(&hidden, 0660, O_RDWR), VERDICT_UNKNOWN);
 	assert_int_equal(opens(&hidden, 0606, O_RDWR), VERDICT_UNKNOWN);
 }
 
-static void a_thread_counts_only_with_the_ids_of_the_request(
-	void **state ATTR_UNUSED)
+static void a_thread_counts_only_with_the_ids_of_the_request(void **)
 {
 	struct caller c;
 
@@ -66,7 +65,7 @@ static enum verdict reuses(uint32_t dir_mode, uint32_t owner, int level)
 				&(struct attr){ .mode = dir_mode }, level);
 }
 
-static void files_in_sticky_directories_are_protected(void **state ATTR_UNUSED)
+static void files_in_sticky_directories_are_protected(void **)
 {
 	assert_int_equal(reuses(01777, ANN, 0), VERDICT_ALLOWED);
 	assert_int_equal(reuses(01777, ANN, 1), VERDICT_DENIED);

@@ -24,7 +24,7 @@ static void begin(void)
 	open_files_init(&o, loop, NULL, memory, OFFSET);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memory = memfd_create("open", MFD_CLOEXEC);
 	loop = sim_new();
@@ -32,7 +32,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	open_files_close(&o);
 	sim_free(loop);
@@ -69,7 +69,7 @@ static bool is_open(uint64_t id)
 	return true;
 }
 
-static void a_file_is_open_until_its_last_close(void **state ATTR_UNUSED)
+static void a_file_is_open_until_its_last_close(void **)
 {
 	uint64_t one = add(1), two = add(2), again = add(1);
 
@@ -85,7 +85,7 @@ static void a_file_is_open_until_its_last_close(void **state ATTR_UNUSED)
 	assert_true(is_open(3));
 }
 
-static void the_next_process_knows_what_is_open(void **state ATTR_UNUSED)
+static void the_next_process_knows_what_is_open(void **)
 {
 	uint64_t one = add(1), two = add(2), three = add(3);
 
@@ -99,7 +99,7 @@ static void the_next_process_knows_what_is_open(void **state ATTR_UNUSED)
 	assert_true(!is_open(1) && !is_open(3) && is_open(4));
 }
 
-static void an_open_beyond_the_limit_is_not_recorded(void **state ATTR_UNUSED)
+static void an_open_beyond_the_limit_is_not_recorded(void **)
 {
 	uint64_t first = add(1), id;
 
@@ -115,14 +115,14 @@ static void an_open_beyond_the_limit_is_not_recorded(void **state ATTR_UNUSED)
 
 static struct mounted m;
 
-static int setup_mounted(void **state ATTR_UNUSED)
+static int setup_mounted(void **)
 {
 	m = (struct mounted){ .ttl_ms = 0 };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int teardown_mounted(void **state ATTR_UNUSED)
+static int teardown_mounted(void **)
 {
 	mounted_teardown(&m);
 	return 0;
@@ -147,7 +147,7 @@ static void check_open_file(int fd)
 	assert_memory_equal(got, want, sizeof(want));
 }
 
-static void an_open_file_keeps_its_attributes(void **state ATTR_UNUSED)
+static void an_open_file_keeps_its_attributes(void **)
 {
 	int fd, i;
 

@@ -48,14 +48,14 @@ int __wrap_fuse_reply_buf(void *req, const char *buf, size_t len)
 	return __real_fuse_reply_buf(req, buf, len);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	m = (struct mounted){ .passthrough = true };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	mounted_teardown(&m);
 	return 0;
@@ -119,18 +119,18 @@ static void check_death(enum death where)
 	assert_int_equal(close_backings(), 0);
 }
 
-static void a_kill_within_open_leaves_no_backing(void **state ATTR_UNUSED)
+static void a_kill_within_open_leaves_no_backing(void **)
 {
 	check_death(BEFORE_ANSWER);
 }
 
-static void nor_where_the_kernel_cannot_resend(void **state ATTR_UNUSED)
+static void nor_where_the_kernel_cannot_resend(void **)
 {
 	m.no_resend = true;
 	check_death(BEFORE_ANSWER);
 }
 
-static void a_kill_within_release_leaves_no_backing(void **state ATTR_UNUSED)
+static void a_kill_within_release_leaves_no_backing(void **)
 {
 	check_death(BEFORE_CLOSE);
 }
@@ -152,7 +152,7 @@ static int backings_after_refusal(int error)
 	return n;
 }
 
-static void only_a_lack_of_privilege_is_final(void **state ATTR_UNUSED)
+static void only_a_lack_of_privilege_is_final(void **)
 {
 	skip_without_passthrough();
 	assert_int_equal(backings_after_refusal(ELOOP), 1);

@@ -19,14 +19,14 @@
 
 static struct mounted m;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	m = (struct mounted){ .ttl_ms = 1000 };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	mounted_teardown(&m);
 	return 0;
@@ -59,21 +59,21 @@ static void check_ranges(const char *name, uint64_t id)
 	close(fd);
 }
 
-static void ranges_are_read(void **state ATTR_UNUSED)
+static void ranges_are_read(void **)
 {
 	if (!m.dir)
 		skip();
 	check_ranges("big", FAKE_BIG);
 }
 
-static void a_granted_file_is_read_from_its_descriptor(void **state ATTR_UNUSED)
+static void a_granted_file_is_read_from_its_descriptor(void **)
 {
 	if (!m.dir)
 		skip();
 	check_ranges("granted", FAKE_GRANTED);
 }
 
-static void a_grant_that_cannot_be_read_is_gone_round(void **state ATTR_UNUSED)
+static void a_grant_that_cannot_be_read_is_gone_round(void **)
 {
 	if (!m.dir)
 		skip();
@@ -81,7 +81,7 @@ static void a_grant_that_cannot_be_read_is_gone_round(void **state ATTR_UNUSED)
 }
 
 /* Each failure leaves a header in the pipe that the next reply would use. */
-static void a_failed_splice_spoils_no_later_reply(void **state ATTR_UNUSED)
+static void a_failed_splice_spoils_no_later_reply(void **)
 {
 	int good, bad;
 
@@ -110,7 +110,7 @@ static ino_t pipe_inode(unsigned fd)
 
 /* With large pages, the longest replies fit into no pipe.  An attempt would
  * fill the pipe in vain, and then close it. */
-static void a_long_reply_spoils_no_pipe(void **state ATTR_UNUSED)
+static void a_long_reply_spoils_no_pipe(void **)
 {
 	ino_t pipes[128];
 	int fd;
@@ -128,7 +128,7 @@ static void a_long_reply_spoils_no_pipe(void **state ATTR_UNUSED)
 }
 
 /* Requests as long as the kernel makes them, and unaligned ones. */
-static void direct_reads_are_as_long_as_asked_for(void **state ATTR_UNUSED)
+static void direct_reads_are_as_long_as_asked_for(void **)
 {
 	char *buf = NULL, *want = malloc(1 << 20);
 	int fd;
@@ -146,7 +146,7 @@ static void direct_reads_are_as_long_as_asked_for(void **state ATTR_UNUSED)
 	free(want);
 }
 
-static void a_file_can_be_mapped(void **state ATTR_UNUSED)
+static void a_file_can_be_mapped(void **)
 {
 	char want[100];
 	char *map;
@@ -192,7 +192,7 @@ static bool is_read_alone(int fd)
 
 /* A kernel that gives memory back to its host may drop pages at any time; then
  * they are read again. */
-static void a_second_read_costs_no_request(void **state ATTR_UNUSED)
+static void a_second_read_costs_no_request(void **)
 {
 	bool alone = false;
 	int fd, i;
@@ -210,7 +210,7 @@ static void a_second_read_costs_no_request(void **state ATTR_UNUSED)
 	assert_true(alone);
 }
 
-static void errors_are_what_they_are(void **state ATTR_UNUSED)
+static void errors_are_what_they_are(void **)
 {
 	char c;
 	int fd;
@@ -229,7 +229,7 @@ static void errors_are_what_they_are(void **state ATTR_UNUSED)
 	assert_int_equal(errno, ENOTDIR);
 }
 
-static void a_symbolic_link_is_followed(void **state ATTR_UNUSED)
+static void a_symbolic_link_is_followed(void **)
 {
 	char target[64];
 	struct stat st;
@@ -243,7 +243,7 @@ static void a_symbolic_link_is_followed(void **state ATTR_UNUSED)
 	assert_int_equal(st.st_ino, FAKE_BIG);
 }
 
-static void the_live_workers_room_is_the_file_systems(void **state ATTR_UNUSED)
+static void the_live_workers_room_is_the_file_systems(void **)
 {
 	struct statvfs v;
 
@@ -260,7 +260,7 @@ static void the_live_workers_room_is_the_file_systems(void **state ATTR_UNUSED)
 	assert_true(v.f_flag & ST_RDONLY);
 }
 
-static void there_are_no_xattrs_unless_asked_for(void **state ATTR_UNUSED)
+static void there_are_no_xattrs_unless_asked_for(void **)
 {
 	char value[64];
 
@@ -272,7 +272,7 @@ static void there_are_no_xattrs_unless_asked_for(void **state ATTR_UNUSED)
 	assert_int_equal(errno, EOPNOTSUPP);
 }
 
-static int setup_xattr(void **state ATTR_UNUSED)
+static int setup_xattr(void **)
 {
 	m = (struct mounted){ .ttl_ms = 1000, .xattr = true };
 	mounted_setup(&m);
@@ -289,7 +289,7 @@ static void has_xattr(const char *name, const char *wanted)
 	assert_string_equal(value, wanted);
 }
 
-static void xattrs_tell_version_place_and_cached_part(void **state ATTR_UNUSED)
+static void xattrs_tell_version_place_and_cached_part(void **)
 {
 	char value[128];
 
@@ -331,7 +331,7 @@ static void *read_ranges(void *arg)
 	return NULL;
 }
 
-static void granted_reads_go_on_in_the_next_child(void **state ATTR_UNUSED)
+static void granted_reads_go_on_in_the_next_child(void **)
 {
 	pthread_t threads[8];
 	void *bad;

@@ -33,12 +33,12 @@ static struct shared {
 	_Atomic uint64_t entry_ms, attr_ms; /* of the last deferred LOOKUP */
 	atomic_bool replying, flushing;
 	atomic_bool full; /* The first loop seems to fill a core. */
-} * shared;
+} *shared;
 
 /* In m.child */
 static struct leases_options leases;
 static struct loop *first;
-static _Thread_local bool has_left; /* the loop */
+static thread_local bool has_left; /* the loop */
 
 ssize_t __real_writev(int fd, const struct iovec *iov, int n);
 ssize_t __wrap_writev(int fd, const struct iovec *iov, int n);
@@ -92,14 +92,13 @@ void __wrap_receivers_flush(struct receivers *all)
 	__real_receivers_flush(all);
 }
 
-bool __wrap_session_expire_attrs(int device ATTR_UNUSED,
-				 uint64_t node ATTR_UNUSED)
+bool __wrap_session_expire_attrs(int, uint64_t)
 {
 	shared->verdict = shared->replying ? OVERTAKEN : IN_ORDER;
 	return true;
 }
 
-static void announce_change(struct task *t ATTR_UNUSED)
+static void announce_change(struct task *)
 {
 	leases.changed(leases.owner, FUSE_ROOT_ID + 1);
 }
@@ -136,7 +135,7 @@ void __wrap_in_flight_keep(struct in_flight_log *j, struct in_flight_long *more,
 	__real_in_flight_keep(j, more, request, len);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	shared = mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
 		      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -147,7 +146,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	mounted_teardown(&m);
 	return munmap(shared, sizeof(*shared));
@@ -159,7 +158,7 @@ static bool look_up(void)
 	return symlink("x", mounted_path(&m, "big")) && errno == EEXIST;
 }
 
-static void a_late_reply_has_a_shorter_ttl(void **state ATTR_UNUSED)
+static void a_late_reply_has_a_shorter_ttl(void **)
 {
 	if (!m.dir)
 		skip();
@@ -170,7 +169,7 @@ static void a_late_reply_has_a_shorter_ttl(void **state ATTR_UNUSED)
 	assert_in_range(shared->attr_ms, 0, TTL_MS - LATE_MS);
 }
 
-static void no_invalidation_overtakes_a_reply(void **state ATTR_UNUSED)
+static void no_invalidation_overtakes_a_reply(void **)
 {
 	if (!m.dir)
 		skip();
@@ -188,7 +187,7 @@ static bool receiver_replies(void)
 	return shared->attr_ms != 0;
 }
 
-static void receivers_come_and_go_with_the_load(void **state ATTR_UNUSED)
+static void receivers_come_and_go_with_the_load(void **)
 {
 	if (!m.dir)
 		skip();
@@ -203,7 +202,7 @@ static void receivers_come_and_go_with_the_load(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_request_that_was_only_read_survives(void **state ATTR_UNUSED)
+static void a_request_that_was_only_read_survives(void **)
 {
 	pid_t reader;
 	int status;
@@ -238,8 +237,7 @@ static bool recalls;
 
 /* A receiver stalls with the request before the first ordered one, until a
  * later request has overtaken both. */
-static struct fuse_in_header *queue_read(void *owner ATTR_UNUSED,
-					 unsigned index)
+static struct fuse_in_header *queue_read(void *, unsigned index)
 {
 	static struct {
 		struct fuse_in_header head;
@@ -259,8 +257,7 @@ static struct fuse_in_header *queue_read(void *owner ATTR_UNUSED,
 	return head;
 }
 
-static bool queue_needs_order(void *owner ATTR_UNUSED,
-			      const struct fuse_in_header *head)
+static bool queue_needs_order(void *, const struct fuse_in_header *head)
 {
 	return head->unique % ORDERED_EVERY == 0;
 }
@@ -289,7 +286,7 @@ static void queue_on_timer(struct timer *t)
 		loop_timer_start(first, t, 1, queue_on_timer);
 }
 
-static void queue_start(void *owner ATTR_UNUSED)
+static void queue_start(void *)
 {
 	static struct timer timer;
 
@@ -297,7 +294,7 @@ static void queue_start(void *owner ATTR_UNUSED)
 	loop_timer_start(first, &timer, 0, queue_on_timer);
 }
 
-static void a_request_waits_only_if_it_needs_order(void **state ATTR_UNUSED)
+static void a_request_waits_only_if_it_needs_order(void **)
 {
 	static const struct receivers_ops ops = { queue_read, queue_needs_order,
 						  queue_handle, queue_start };

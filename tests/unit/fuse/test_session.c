@@ -5,7 +5,6 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,14 +18,14 @@
 
 static struct mounted m;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	m = (struct mounted){ .ttl_ms = 1000 };
 	mounted_setup(&m);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	mounted_teardown(&m);
 	return 0;
@@ -60,7 +59,7 @@ static int check_file(const char *name, uint64_t id, uint64_t length)
 	return rv;
 }
 
-static void a_file_is_read_through_the_mountpoint(void **state ATTR_UNUSED)
+static void a_file_is_read_through_the_mountpoint(void **)
 {
 	struct stat st;
 
@@ -133,13 +132,13 @@ static void kill_children(unsigned times)
 	assert_true(rounds > 4);
 }
 
-static void a_killed_child_costs_readers_no_error(void **state ATTR_UNUSED)
+static void a_killed_child_costs_readers_no_error(void **)
 {
 	need_mount();
 	kill_children(25);
 }
 
-static void nor_where_the_kernel_cannot_resend(void **state ATTR_UNUSED)
+static void nor_where_the_kernel_cannot_resend(void **)
 {
 	need_mount();
 	mounted_kill(&m);
@@ -155,7 +154,7 @@ static void nor_while_threads_receive(void **state)
 	nor_where_the_kernel_cannot_resend(state);
 }
 
-static void the_first_child_may_die_at_once(void **state ATTR_UNUSED)
+static void the_first_child_may_die_at_once(void **)
 {
 	unsigned i;
 
@@ -168,7 +167,7 @@ static void the_first_child_may_die_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(check_file("sub/3", FAKE_SMALL + 3, 10003), 0);
 }
 
-static void an_open_file_outlives_its_child(void **state ATTR_UNUSED)
+static void an_open_file_outlives_its_child(void **)
 {
 	char got[1000], want[1000];
 	int fd;
@@ -238,7 +237,7 @@ static void ends_at_once(pid_t pid, int sig)
 	assert_true(WIFSIGNALED(status));
 }
 
-static void a_stuck_reader_can_be_killed(void **state ATTR_UNUSED)
+static void a_stuck_reader_can_be_killed(void **)
 {
 	need_mount();
 	/* A shell has what it starts in the background ignore it. */
@@ -248,7 +247,7 @@ static void a_stuck_reader_can_be_killed(void **state ATTR_UNUSED)
 	ends_at_once(stuck_reader("stuck"), SIGKILL);
 }
 
-static void on_sig(int sig ATTR_UNUSED)
+static void on_sig(int)
 {
 }
 
@@ -277,14 +276,14 @@ static int read_under(int sig)
 }
 
 /* No read of a file elsewhere ends because a child did. */
-static void housekeeping_signals_end_no_read(void **state ATTR_UNUSED)
+static void housekeeping_signals_end_no_read(void **)
 {
 	need_mount();
 	assert_int_equal(read_under(SIGCHLD), 0);
 	assert_int_equal(read_under(SIGURG), 0);
 }
 
-static void a_signal_for_the_program_ends_its_wait(void **state ATTR_UNUSED)
+static void a_signal_for_the_program_ends_its_wait(void **)
 {
 	struct sigaction act = { .sa_handler = on_sig };
 	int status;
@@ -309,7 +308,7 @@ static void a_signal_for_the_program_ends_its_wait(void **state ATTR_UNUSED)
 	assert_int_equal(WEXITSTATUS(status), EINTR);
 }
 
-static void also_when_its_child_was_replaced(void **state ATTR_UNUSED)
+static void also_when_its_child_was_replaced(void **)
 {
 	pid_t pid;
 
@@ -322,7 +321,7 @@ static void also_when_its_child_was_replaced(void **state ATTR_UNUSED)
 }
 
 /* 300 readers that wait; the others do not notice. */
-static void held_reads_hold_up_nobody(void **state ATTR_UNUSED)
+static void held_reads_hold_up_nobody(void **)
 {
 	enum { HELD = 300 };
 	pid_t pids[HELD];
@@ -341,7 +340,7 @@ static void held_reads_hold_up_nobody(void **state ATTR_UNUSED)
 		assert_int_equal(waitpid(pids[i], NULL, 0), pids[i]);
 }
 
-static void writes_are_refused_also_after_a_remount(void **state ATTR_UNUSED)
+static void writes_are_refused_also_after_a_remount(void **)
 {
 	need_mount();
 	assert_int_equal(
@@ -360,7 +359,7 @@ static void writes_are_refused_also_after_a_remount(void **state ATTR_UNUSED)
 	assert_int_equal(errno, EROFS);
 }
 
-static void an_unmounted_child_ends_by_itself(void **state ATTR_UNUSED)
+static void an_unmounted_child_ends_by_itself(void **)
 {
 	int status;
 

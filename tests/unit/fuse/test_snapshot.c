@@ -20,14 +20,14 @@ static char *dir, *file;
 static struct snapshot *s;
 static struct snapshot_entry e;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	dir = tempdir_make();
 	file = mem_printf("%s/snapshot", dir);
 	return snapshot_open(&s, file, true, NULL);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	snapshot_close(s);
 	free(file);
@@ -77,7 +77,7 @@ static void check_numbered(uint64_t end)
 	assert_false(snapshot_child(s, SNAPSHOT_ROOT, end - FIRST_ID, &e));
 }
 
-static void a_name_keeps_its_first_version(void **state ATTR_UNUSED)
+static void a_name_keeps_its_first_version(void **)
 {
 	assert_int_equal(add(SNAPSHOT_ROOT, "a", 10), 0);
 	assert_int_equal(add(SNAPSHOT_ROOT, "a", 11), 0);
@@ -90,7 +90,7 @@ static void a_name_keeps_its_first_version(void **state ATTR_UNUSED)
 	assert_int_equal(find(SNAPSHOT_ROOT, "a"), 0);
 }
 
-static void a_complete_directory_is_sorted_and_final(void **state ATTR_UNUSED)
+static void a_complete_directory_is_sorted_and_final(void **)
 {
 	assert_int_equal(add_numbered(3), 0);
 	assert_int_equal(add_numbered(4), 0);
@@ -100,7 +100,7 @@ static void a_complete_directory_is_sorted_and_final(void **state ATTR_UNUSED)
 	assert_int_equal(find(SNAPSHOT_ROOT, "late"), 0);
 }
 
-static void a_snapshot_survives_kill_9_at_any_time(void **state ATTR_UNUSED)
+static void a_snapshot_survives_kill_9_at_any_time(void **)
 {
 	uint64_t id = FIRST_ID;
 	int round, i;
@@ -123,7 +123,7 @@ static void a_snapshot_survives_kill_9_at_any_time(void **state ATTR_UNUSED)
 	check_numbered(id);
 }
 
-static void a_file_that_cannot_grow_loses_nothing(void **state ATTR_UNUSED)
+static void a_file_that_cannot_grow_loses_nothing(void **)
 {
 	struct rlimit was, small;
 	uint64_t id = FIRST_ID;
@@ -141,7 +141,7 @@ static void a_file_that_cannot_grow_loses_nothing(void **state ATTR_UNUSED)
 	check_numbered(id + 1);
 }
 
-static void a_missing_or_corrupt_file_is_refused(void **state ATTR_UNUSED)
+static void a_missing_or_corrupt_file_is_refused(void **)
 {
 	struct snapshot *other;
 

@@ -31,7 +31,7 @@ static struct fixture {
 	struct read_intent intent; /* of the latest chunk */
 } f;
 
-void loops_read(struct loops *l ATTR_UNUSED, struct loops_read *r)
+void loops_read(struct loops *, struct loops_read *r)
 {
 	assert_true(r->read.offset + r->read.len <= f.length);
 	f.flying[f.n_flying++] = r;
@@ -43,7 +43,7 @@ void loops_read(struct loops *l ATTR_UNUSED, struct loops_read *r)
 	f.furthest = most(f.furthest, r->read.offset + r->read.len);
 }
 
-void loops_cancel(struct loops_read *r ATTR_UNUSED)
+void loops_cancel(struct loops_read *)
 {
 	f.cancelled++;
 }
@@ -94,7 +94,7 @@ static void on_done(struct stream_read *r, enum stream_result result)
 	stream_read_end(r);
 }
 
-static char *copy_name(struct stream_read *r ATTR_UNUSED, uint64_t *at)
+static char *copy_name(struct stream_read *, uint64_t *at)
 {
 	if (!*at) {
 		*at = f.dir;
@@ -106,7 +106,7 @@ static char *copy_name(struct stream_read *r ATTR_UNUSED, uint64_t *at)
 	return mem_str(f.dir_name);
 }
 
-static bool is_near(const struct stream_read *r ATTR_UNUSED)
+static bool is_near(const struct stream_read *)
 {
 	return f.near;
 }
@@ -149,14 +149,14 @@ static void read_range(uint64_t id, uint64_t at, uint64_t len, size_t step)
 	}
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .loop = sim_new(), .length = 256 * MIB + MARK };
 	f.all = read_streams_new(f.loop, NULL, MEMORY);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	round_trip();
 	read_streams_free(f.all);
@@ -164,7 +164,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_stream_gets_12_mib_per_round_trip(void **state ATTR_UNUSED)
+static void a_stream_gets_12_mib_per_round_trip(void **)
 {
 	static const size_t steps[] = { PAGE, MIB, MIB - MARK, 32 * KIB };
 
@@ -179,7 +179,7 @@ static void a_stream_gets_12_mib_per_round_trip(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_window_follows_the_link(void **state ATTR_UNUSED)
+static void the_window_follows_the_link(void **)
 {
 	struct stream_read r;
 
@@ -198,7 +198,7 @@ static void the_window_follows_the_link(void **state ATTR_UNUSED)
 	assert_in_range(f.trips, 1, 192 / 12);
 }
 
-static void uncached_bytes_are_requested_in_order(void **state ATTR_UNUSED)
+static void uncached_bytes_are_requested_in_order(void **)
 {
 	f.uncached = true;
 	read_range(1, 0, 16 * MIB, PAGE);
@@ -206,7 +206,7 @@ static void uncached_bytes_are_requested_in_order(void **state ATTR_UNUSED)
 	assert_in_range(f.bytes, 17 * MIB, 18 * MIB);
 }
 
-static void a_near_worker_gets_only_the_prediction(void **state ATTR_UNUSED)
+static void a_near_worker_gets_only_the_prediction(void **)
 {
 	struct stream_read r;
 
@@ -217,8 +217,7 @@ static void a_near_worker_gets_only_the_prediction(void **state ATTR_UNUSED)
 	assert_true(r.prediction.until >= 40 * MIB);
 }
 
-static void the_header_of_a_near_record_starts_no_chunks(
-	void **state ATTR_UNUSED)
+static void the_header_of_a_near_record_starts_no_chunks(void **)
 {
 	f.near = true;
 	for (uint64_t at = 30 * MIB; at; at -= 10 * MIB) {
@@ -228,7 +227,7 @@ static void the_header_of_a_near_record_starts_no_chunks(
 	assert_int_equal(f.calls, 0);
 }
 
-static void a_backward_reader_gets_read_ahead(void **state ATTR_UNUSED)
+static void a_backward_reader_gets_read_ahead(void **)
 {
 	for (uint64_t at = 32 * MIB; at; at -= PAGE / 2)
 		read_range(1, at - PAGE / 2, PAGE / 2, PAGE);
@@ -236,7 +235,7 @@ static void a_backward_reader_gets_read_ahead(void **state ATTR_UNUSED)
 	assert_in_range(f.bytes, 31 * MIB, 32 * MIB);
 }
 
-static void shuffled_tensors_are_requested_once(void **state ATTR_UNUSED)
+static void shuffled_tensors_are_requested_once(void **)
 {
 	static const unsigned starts[] = { 1,  9,  11, 13, 21,  43,  65,
 					   87, 95, 97, 99, 107, 129, 151 };
@@ -249,7 +248,7 @@ static void shuffled_tensors_are_requested_once(void **state ATTR_UNUSED)
 	assert_in_range(f.bytes, 140 * MIB, 156 * MIB);
 }
 
-static void only_the_worker_goes_far_beyond_a_tensor(void **state ATTR_UNUSED)
+static void only_the_worker_goes_far_beyond_a_tensor(void **)
 {
 	f.weights = true;
 	read_range(1, 100 * MIB, 8 * MIB, MIB);
@@ -257,21 +256,21 @@ static void only_the_worker_goes_far_beyond_a_tensor(void **state ATTR_UNUSED)
 	assert_int_equal(f.intent.run.until, f.length);
 }
 
-static void a_medium_file_takes_one_call(void **state ATTR_UNUSED)
+static void a_medium_file_takes_one_call(void **)
 {
 	f.length = 700 * KIB;
 	read_range(1, 0, f.length, PAGE);
 	assert_int_equal(f.calls + f.declined, 1);
 }
 
-static void a_header_gets_none(void **state ATTR_UNUSED)
+static void a_header_gets_none(void **)
 {
 	read_range(1, 0, PAGE, PAGE);
 	read_range(2, 0, PAGE, PAGE / 4);
 	assert_true(f.furthest <= PAGE);
 }
 
-static void a_short_run_does_not_look_like_a_stream(void **state ATTR_UNUSED)
+static void a_short_run_does_not_look_like_a_stream(void **)
 {
 	for (unsigned id = 1; id <= 3; id++)
 		read_range(id, 0, 2 * MIB, PAGE);
@@ -279,7 +278,7 @@ static void a_short_run_does_not_look_like_a_stream(void **state ATTR_UNUSED)
 	assert_true(f.furthest <= 4 * MIB);
 }
 
-static void a_chunk_says_where_the_program_is(void **state ATTR_UNUSED)
+static void a_chunk_says_where_the_program_is(void **)
 {
 	read_range(1, 0, 8 * MIB, MIB);
 	assert_true(f.furthest > 8 * MIB);
@@ -292,7 +291,7 @@ static void a_chunk_says_where_the_program_is(void **state ATTR_UNUSED)
 	assert_true(f.intent.run.until >= 40 * MIB);
 }
 
-static void the_next_shard_is_read_ahead_at_once(void **state ATTR_UNUSED)
+static void the_next_shard_is_read_ahead_at_once(void **)
 {
 	read_range(1, 0, f.length, PAGE);
 	f.furthest = 0;
@@ -304,7 +303,7 @@ static void the_next_shard_is_read_ahead_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(f.furthest, 0);
 }
 
-static void numbered_directories_are_read_alike(void **state ATTR_UNUSED)
+static void numbered_directories_are_read_alike(void **)
 {
 	f.dir = 1;
 	f.dir_name = "day=9";
@@ -320,7 +319,7 @@ static void numbered_directories_are_read_alike(void **state ATTR_UNUSED)
 	assert_true(f.furthest >= 2 * MIB);
 }
 
-static void random_reads_get_none(void **state ATTR_UNUSED)
+static void random_reads_get_none(void **)
 {
 	unsigned seed = 1;
 
@@ -331,7 +330,7 @@ static void random_reads_get_none(void **state ATTR_UNUSED)
 	assert_int_equal(f.calls, 0);
 }
 
-static void failed_and_unsettled_chunks_serve_nobody(void **state ATTR_UNUSED)
+static void failed_and_unsettled_chunks_serve_nobody(void **)
 {
 	for (unsigned id = 1; id <= 2; id++) {
 		f.calls = f.declined = 0;
@@ -346,7 +345,7 @@ static void failed_and_unsettled_chunks_serve_nobody(void **state ATTR_UNUSED)
 	}
 }
 
-static void closed_and_idle_files_lose_their_chunks(void **state ATTR_UNUSED)
+static void closed_and_idle_files_lose_their_chunks(void **)
 {
 	read_range(1, 0, 8 * MIB, PAGE);
 	read_streams_forget(f.all, 1);
@@ -358,7 +357,7 @@ static void closed_and_idle_files_lose_their_chunks(void **state ATTR_UNUSED)
 	assert_true(f.cancelled && f.cancelled == f.n_flying);
 }
 
-static void many_streams_share_the_memory(void **state ATTR_UNUSED)
+static void many_streams_share_the_memory(void **)
 {
 	for (uint64_t at = 0; at < 48 * MIB; at += PAGE) {
 		if (at == 40 * MIB)
@@ -370,7 +369,7 @@ static void many_streams_share_the_memory(void **state ATTR_UNUSED)
 	assert_true(f.bytes <= 48 * MIB * 32 + MEMORY);
 }
 
-static void abandoned_chunks_give_way(void **state ATTR_UNUSED)
+static void abandoned_chunks_give_way(void **)
 {
 	for (unsigned id = 1; id <= 32; id++)
 		read_range(id, 0, 8 * MIB, PAGE);
@@ -380,7 +379,7 @@ static void abandoned_chunks_give_way(void **state ATTR_UNUSED)
 	assert_in_range(f.trips + f.declined, 1, 10);
 }
 
-static void any_order_of_events_gives_the_right_bytes(void **state ATTR_UNUSED)
+static void any_order_of_events_gives_the_right_bytes(void **)
 {
 	struct stream_read reads[12] = { 0 }, *r;
 	unsigned seed = 1, who, event;
@@ -411,7 +410,7 @@ static void any_order_of_events_gives_the_right_bytes(void **state ATTR_UNUSED)
 	assert_true(f.calls > 1000);
 }
 
-static void a_reader_waits_for_one_timeout_only(void **state ATTR_UNUSED)
+static void a_reader_waits_for_one_timeout_only(void **)
 {
 	uint64_t at = 8 * MIB;
 
@@ -425,7 +424,7 @@ static void a_reader_waits_for_one_timeout_only(void **state ATTR_UNUSED)
 }
 
 /* begin() checks that no read waits for such a chunk. */
-static void uncached_chunks_begin_unawaited(void **state ATTR_UNUSED)
+static void uncached_chunks_begin_unawaited(void **)
 {
 	f.uncached = true;
 	read_range(1, 0, 32 * MIB, PAGE);

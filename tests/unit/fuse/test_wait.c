@@ -33,20 +33,20 @@ static bool ended_by(const char *thread, const char *process,
 	return ended_by_handled(thread, process, blocked, ignored, "0");
 }
 
-static void a_program_that_ends_has_sigkill_pending(void **state ATTR_UNUSED)
+static void a_program_that_ends_has_sigkill_pending(void **)
 {
 	assert_true(ended_by("0000000000000100", "0", "0", "0"));
 	assert_true(ended_by("0000000000000100", "0000000000000002", "0", "0"));
 }
 
-static void sigint_for_the_process_ends_it(void **state ATTR_UNUSED)
+static void sigint_for_the_process_ends_it(void **)
 {
 	assert_true(ended_by("0", "0000000000000002", "0", "0"));
 	assert_false(ended_by("0", "0000000000000002", "2", "0"));
 	assert_false(ended_by("0", "0000000000000002", "0", "2"));
 }
 
-static void sigchld_and_the_like_do_not(void **state ATTR_UNUSED)
+static void sigchld_and_the_like_do_not(void **)
 {
 	assert_false(ended_by("0", "0000000000010000", "0", "0")); /* CHLD */
 	assert_false(ended_by("0000000000400000", "0", "0", "0")); /* URG */
@@ -61,7 +61,7 @@ static bool with_a_handler(const char *signal)
 	return ended_by_handled("0", signal, "0", "0", signal);
 }
 
-static void handlers_run_when_the_bytes_have_come(void **state ATTR_UNUSED)
+static void handlers_run_when_the_bytes_have_come(void **)
 {
 	assert_false(with_a_handler("0000000000000001")); /* HUP */
 	assert_false(with_a_handler("0000000000000200")); /* USR1 */
@@ -76,7 +76,7 @@ static void handlers_run_when_the_bytes_have_come(void **state ATTR_UNUSED)
 }
 
 /* As many as a user can be in. */
-static void users_may_be_in_very_many_groups(void **state ATTR_UNUSED)
+static void users_may_be_in_very_many_groups(void **)
 {
 	size_t len = (size_t)sprintf(groups, "Groups:\t");
 	unsigned i;

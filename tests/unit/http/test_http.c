@@ -44,7 +44,7 @@ static void serve_now(void *owner, struct http_exchange *ex)
 	http_answer(ex, 200, "text/plain", mem_str("now"), 3);
 }
 
-static void answer_later(struct timer *t ATTR_UNUSED)
+static void answer_later(struct timer *)
 {
 	struct http_exchange *ex = f.later;
 
@@ -56,7 +56,7 @@ static void answer_later(struct timer *t ATTR_UNUSED)
 static struct http_exchange *held[64];
 static unsigned n_held;
 
-static void serve_held(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve_held(void *, struct http_exchange *ex)
 {
 	assert_true(n_held < ARRAY_SIZE(held));
 	held[n_held++] = ex;
@@ -64,7 +64,7 @@ static void serve_held(void *owner ATTR_UNUSED, struct http_exchange *ex)
 		loop_uv_stop(f.loop);
 }
 
-static void serve_later(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve_later(void *, struct http_exchange *ex)
 {
 	f.served++;
 	f.later = ex;
@@ -81,12 +81,12 @@ static const struct http_route routes[] = {
 	{ NULL, NULL, NULL },
 };
 
-static int ask_health(void *owner ATTR_UNUSED, struct err *err)
+static int ask_health(void *, struct err *err)
 {
 	return f.sick ? err_set(err, f.sick, "the worker is away") : 0;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .fd = -1 };
@@ -105,7 +105,7 @@ static void hang_up(void)
 	f.fd = -1;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	hang_up();
 	loop_timer_stop(&f.watchdog);
@@ -115,8 +115,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_readable(void *owner ATTR_UNUSED, int fd,
-			unsigned events ATTR_UNUSED)
+static void on_readable(void *, int fd, unsigned)
 {
 	ssize_t n = read(fd, f.got + f.len, sizeof(f.got) - 1 - f.len);
 
@@ -132,7 +131,7 @@ static void on_readable(void *owner ATTR_UNUSED, int fd,
 	}
 }
 
-static void on_watchdog(struct timer *t ATTR_UNUSED)
+static void on_watchdog(struct timer *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -185,7 +184,7 @@ static void starts_with(const char *status)
 	assert_memory_equal(f.got, status, strlen(status));
 }
 
-static void a_page_is_served(void **state ATTR_UNUSED)
+static void a_page_is_served(void **)
 {
 	ask("GET /now?a=b HTTP/1.1\r\nHost: a\r\n\r\n", "\r\n\r\nnow");
 	starts_with("HTTP/1.1 200 ");
@@ -193,8 +192,7 @@ static void a_page_is_served(void **state ATTR_UNUSED)
 	assert_int_equal(f.served, 1);
 }
 
-static void a_connection_serves_one_request_after_another(
-	void **state ATTR_UNUSED)
+static void a_connection_serves_one_request_after_another(void **)
 {
 	int i;
 
@@ -205,7 +203,7 @@ static void a_connection_serves_one_request_after_another(
 	}
 }
 
-static void head_has_no_body(void **state ATTR_UNUSED)
+static void head_has_no_body(void **)
 {
 	ask("HEAD /now HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
 	    "\r\n\r\nnow");
@@ -214,7 +212,7 @@ static void head_has_no_body(void **state ATTR_UNUSED)
 	assert_memory_equal(f.got + f.len - 4, "\r\n\r\n", 4);
 }
 
-static void an_answer_may_come_later(void **state ATTR_UNUSED)
+static void an_answer_may_come_later(void **)
 {
 	int i;
 
@@ -226,7 +224,7 @@ static void an_answer_may_come_later(void **state ATTR_UNUSED)
 }
 
 /* With a chunked body MHD calls the handler again although it is suspended. */
-static void a_chunked_body_is_read_and_dropped(void **state ATTR_UNUSED)
+static void a_chunked_body_is_read_and_dropped(void **)
 {
 	ask("GET /later HTTP/1.1\r\nHost: a\r\n"
 	    "Transfer-Encoding: chunked\r\n\r\n"
@@ -239,7 +237,7 @@ static void a_chunked_body_is_read_and_dropped(void **state ATTR_UNUSED)
 }
 
 /* Its sender is still writing: an answer that comes earlier would be lost. */
-static void a_refused_upload_is_answered_after_its_end(void **state ATTR_UNUSED)
+static void a_refused_upload_is_answered_after_its_end(void **)
 {
 	static char body[60 << 10];
 
@@ -255,7 +253,7 @@ static void a_refused_upload_is_answered_after_its_end(void **state ATTR_UNUSED)
 	assert_int_equal(f.served, 0);
 }
 
-static void an_endless_upload_is_cut(void **state ATTR_UNUSED)
+static void an_endless_upload_is_cut(void **)
 {
 	static char body[70 << 10];
 
@@ -270,22 +268,18 @@ static void an_endless_upload_is_cut(void **state ATTR_UNUSED)
 	assert_int_equal(f.served, 0);
 }
 
-static void an_unknown_page_is_404(void **state ATTR_UNUSED)
+static void an_unknown_page_is_404(void **)
 {
 	ask("GET /now/ HTTP/1.1\r\nHost: a\r\n\r\n", "no such page");
 	starts_with("HTTP/1.1 404 ");
 }
 
 /* Each is refused, its connection closed, and nothing of it served. */
-static void what_is_malformed_is_refused(void **state ATTR_UNUSED)
+static void what_is_malformed_is_refused(void **)
 {
-#define BAD(status, headers)                                                   \
-	{                                                                      \
-		status, "GET /now HTTP/1.1\r\nHost: a\r\n" headers "\r\n\r\n", \
-			sizeof("GET /now HTTP/1.1\r\nHost: a\r\n" headers      \
-			       "\r\n\r\n") -                                   \
-				1                                              \
-	}
+#define BAD(status, headers)                                             \
+	{ status, "GET /now HTTP/1.1\r\nHost: a\r\n" headers "\r\n\r\n", \
+	  sizeof("GET /now HTTP/1.1\r\nHost: a\r\n" headers "\r\n\r\n") - 1 }
 	static const struct {
 		const char *status, *request;
 		size_t len;
@@ -320,7 +314,7 @@ static void what_is_malformed_is_refused(void **state ATTR_UNUSED)
 	ask("GET /now HTTP/1.1\r\nHost: a\r\n\r\n", "\r\n\r\nnow");
 }
 
-static void stopping_drops_what_is_not_answered(void **state ATTR_UNUSED)
+static void stopping_drops_what_is_not_answered(void **)
 {
 	f.stop_now = true;
 	ask("GET /later HTTP/1.1\r\nHost: a\r\n\r\n", "nothing of the kind");
@@ -330,7 +324,7 @@ static void stopping_drops_what_is_not_answered(void **state ATTR_UNUSED)
 	answer_later(&f.timer);
 }
 
-static void a_client_that_hangs_up_costs_nothing(void **state ATTR_UNUSED)
+static void a_client_that_hangs_up_costs_nothing(void **)
 {
 	ask("GET /later HTTP/1.1\r\nHost: a\r\n", "nothing"
 						  " of the kind");
@@ -351,7 +345,7 @@ static int dial_only(void)
 	return fd;
 }
 
-static void who_says_nothing_keeps_nobody_out(void **state ATTR_UNUSED)
+static void who_says_nothing_keeps_nobody_out(void **)
 {
 	int idle_new[300];
 	unsigned i;
@@ -371,7 +365,7 @@ static void who_says_nothing_keeps_nobody_out(void **state ATTR_UNUSED)
 }
 
 /* So many that no connection is accepted any more. */
-static void after_the_limit_it_serves_again(void **state ATTR_UNUSED)
+static void after_the_limit_it_serves_again(void **)
 {
 	static const char get[] = "GET /held HTTP/1.1\r\nHost: x\r\n\r\n";
 	int fds[2 * ARRAY_SIZE(held) + 8];
@@ -401,7 +395,7 @@ static void after_the_limit_it_serves_again(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_bad_address_is_refused_with_a_sentence(void **state ATTR_UNUSED)
+static void a_bad_address_is_refused_with_a_sentence(void **)
 {
 	struct http *h;
 	struct err err = { 0 };
@@ -414,7 +408,7 @@ static void a_bad_address_is_refused_with_a_sentence(void **state ATTR_UNUSED)
 	assert_non_null(strstr(err.msg, "Address already in use"));
 }
 
-static void every_role_shows_metrics_and_health(void **state ATTR_UNUSED)
+static void every_role_shows_metrics_and_health(void **)
 {
 	f.admin.health = ask_health;
 	assert_int_equal(
@@ -479,7 +473,7 @@ static void await_probe(const char *path, const char *body)
 	assert_non_null(strstr(f.got, body));
 }
 
-static void probes_are_answered_without_the_loop(void **state ATTR_UNUSED)
+static void probes_are_answered_without_the_loop(void **)
 {
 	f.admin.state = ask_state;
 	f.admin.stuck_ms = 1;
@@ -506,7 +500,7 @@ static void probes_are_answered_without_the_loop(void **state ATTR_UNUSED)
 	loop_turn(f.loop);
 }
 
-static void without_an_address_nobody_listens(void **state ATTR_UNUSED)
+static void without_an_address_nobody_listens(void **)
 {
 	assert_int_equal(http_admin_start(&f.admin, f.loop, "", NULL), 0);
 	assert_null(f.admin.http);

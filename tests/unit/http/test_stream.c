@@ -101,8 +101,7 @@ static void give_later(struct timer *timer)
 	give(container_of(timer, struct transfer, timer));
 }
 
-static void fill(void *owner, struct http_exchange *ex ATTR_UNUSED, char *room,
-		 size_t len)
+static void fill(void *owner, struct http_exchange *, char *room, size_t len)
 {
 	struct transfer *t = owner;
 
@@ -196,7 +195,7 @@ static uint64_t number(struct http_exchange *ex, const char *name,
 
 /* ?size=N sets the length of the response.  The arguments `later`, `never`,
  * `fail=N`, `nolength` and `status=N` control the handler's behaviour. */
-static void serve_data(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve_data(void *, struct http_exchange *ex)
 {
 	struct transfer *t = mem_alloc(sizeof(*t));
 	uint64_t size = number(ex, "size", LARGE);
@@ -230,13 +229,13 @@ static void serve_data(void *owner ATTR_UNUSED, struct http_exchange *ex)
 	}
 }
 
-static void serve_refusal(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve_refusal(void *, struct http_exchange *ex)
 {
 	http_answer(ex, 403, "text/plain", mem_str("not you"), 7);
 }
 
 /* A range of a file with the bytes of the pattern. */
-static void serve_file(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve_file(void *, struct http_exchange *ex)
 {
 	FILE *file = tmpfile();
 	uint64_t at;
@@ -250,7 +249,7 @@ static void serve_file(void *owner ATTR_UNUSED, struct http_exchange *ex)
 	fclose(file);
 }
 
-static void serve_recording(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve_recording(void *, struct http_exchange *ex)
 {
 	const struct http_request *r = http_request(ex);
 	const char *none = http_argument(ex, "none");
@@ -278,20 +277,20 @@ static const struct http_route routes[] = {
 
 /* ---- Both together. ---- */
 
-static void on_client_done(struct task *t ATTR_UNUSED)
+static void on_client_done(struct task *)
 {
 	f.client_runs = false;
 	loop_uv_stop(f.loop);
 }
 
-static void *client_main(void *arg ATTR_UNUSED)
+static void *client_main(void *)
 {
 	f.client();
 	loop_post(f.loop, &f.client_done, on_client_done);
 	return NULL;
 }
 
-static void on_watchdog(struct timer *t ATTR_UNUSED)
+static void on_watchdog(struct timer *)
 {
 	fail_msg("waited too long");
 }
@@ -308,7 +307,7 @@ static int descriptors(void)
 	return n;
 }
 
-static void on_tick(struct timer *t ATTR_UNUSED)
+static void on_tick(struct timer *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -341,7 +340,7 @@ static void run(void (*client)(void))
 	loop_timer_stop(&f.watchdog);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	int rv;
 
@@ -356,7 +355,7 @@ static int setup(void **state ATTR_UNUSED)
 	return rv;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	loop_timer_stop(&f.stop);
 	if (f.http)
@@ -391,7 +390,7 @@ static void get_large(void)
 	reply[3] = raw_get("GET /data/a?size=0 HTTP/1.1\r\nHost: a\r\n\r\n", 0);
 }
 
-static void a_large_answer_needs_little_memory(void **state ATTR_UNUSED)
+static void a_large_answer_needs_little_memory(void **)
 {
 	run(get_large);
 	was_whole(&reply[0], 200, LARGE);
@@ -422,7 +421,7 @@ static void get_ranges(void)
 }
 
 /* Pipelined on one connection, so each body must end at the right byte. */
-static void ranges_and_heads_come_from_a_handler(void **state ATTR_UNUSED)
+static void ranges_and_heads_come_from_a_handler(void **)
 {
 	run(get_ranges);
 	was_whole(&reply[0], 206, 1000000);
@@ -455,7 +454,7 @@ static void get_heads(void)
 }
 
 /* The client would read any further bytes as the next response. */
-static void a_bodiless_response_has_no_final_chunk(void **state ATTR_UNUSED)
+static void a_bodiless_response_has_no_final_chunk(void **)
 {
 	int i;
 
@@ -481,7 +480,7 @@ static void get_failing(void)
 			   0);
 }
 
-static void a_failed_stream_never_looks_complete(void **state ATTR_UNUSED)
+static void a_failed_stream_never_looks_complete(void **)
 {
 	int i;
 
@@ -511,7 +510,7 @@ static void get_slowly(void)
 	fclose(slow);
 }
 
-static void a_slow_client_does_not_block_others(void **state ATTR_UNUSED)
+static void a_slow_client_does_not_block_others(void **)
 {
 	run(get_slowly);
 	was_whole(&reply[0], 200, SMALL);
@@ -538,7 +537,7 @@ static void get_many(void)
 	}
 }
 
-static void hundreds_are_served_at_once(void **state ATTR_UNUSED)
+static void hundreds_are_served_at_once(void **)
 {
 	run(get_many);
 	assert_true(reply[0].right);
@@ -592,7 +591,7 @@ static void put_large(void)
 	fclose(c);
 }
 
-static void a_large_upload_needs_little_memory(void **state ATTR_UNUSED)
+static void a_large_upload_needs_little_memory(void **)
 {
 	run(put_large);
 	assert_string_equal(reply[0].start, "right 67108864");
@@ -625,8 +624,7 @@ static void put_with_expect(void)
 	fclose(c);
 }
 
-static void expect_continue_is_answered_before_the_body(
-	void **state ATTR_UNUSED)
+static void expect_continue_is_answered_before_the_body(void **)
 {
 	run(put_with_expect);
 	assert_int_equal(reply[0].status, 403);
@@ -663,7 +661,7 @@ static void disconnect_early(void)
 	}
 }
 
-static void a_disconnect_is_reported_once(void **state ATTR_UNUSED)
+static void a_disconnect_is_reported_once(void **)
 {
 	run(disconnect_early);
 	assert_int_equal(f.over, 4);
@@ -707,7 +705,7 @@ static void be_stopped(void)
 	}
 }
 
-static void a_stop_ends_all_streams(void **state ATTR_UNUSED)
+static void a_stop_ends_all_streams(void **)
 {
 	loop_timer_start(f.loop, &f.stop, 10, stop);
 	run(be_stopped);
@@ -730,7 +728,7 @@ static void send_unusual_requests(void)
 	reply[3] = raw_get("PUT /data/a%00b HTTP/1.1\r\nHost: a\r\n\r\n", 0);
 }
 
-static void a_handler_sees_the_request(void **state ATTR_UNUSED)
+static void a_handler_sees_the_request(void **)
 {
 	run(send_unusual_requests);
 	assert_string_equal(f.seen, "DELETE|/see/a b/c+d|/see/a%20b%2Fc+d|"
@@ -761,7 +759,7 @@ static void smuggle(void)
 }
 
 /* The second request turns out to be malformed only within its body. */
-static void a_malformed_upload_is_refused(void **state ATTR_UNUSED)
+static void a_malformed_upload_is_refused(void **)
 {
 	run(smuggle);
 	assert_int_equal(reply[0].status, 400);

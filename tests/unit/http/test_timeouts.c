@@ -38,15 +38,15 @@ static struct fixture {
 } f;
 
 uint64_t __wrap_loop_now_ms(const struct loop *l);
-uint64_t __wrap_loop_now_ms(const struct loop *l ATTR_UNUSED)
+uint64_t __wrap_loop_now_ms(const struct loop *)
 {
 	return f.now_ms;
 }
 
 /* ---- The server. ---- */
 
-static size_t on_take(void *owner ATTR_UNUSED, struct http_exchange *ex,
-		      const char *data ATTR_UNUSED, size_t len)
+static size_t on_take(void *, struct http_exchange *ex, const char *,
+		      size_t len)
 {
 	f.taken += len;
 	if (!len)
@@ -54,21 +54,18 @@ static size_t on_take(void *owner ATTR_UNUSED, struct http_exchange *ex,
 	return len;
 }
 
-static void on_fill(void *owner ATTR_UNUSED, struct http_exchange *ex,
-		    char *room, size_t len)
+static void on_fill(void *, struct http_exchange *ex, char *room, size_t len)
 {
 	memset(room, 'x', len);
 	http_give(ex, (ssize_t)len);
 }
 
-static void on_over(void *owner ATTR_UNUSED,
-		    struct http_exchange *ex ATTR_UNUSED,
-		    bool complete ATTR_UNUSED)
+static void on_over(void *, struct http_exchange *, bool)
 {
 	f.over++;
 }
 
-static void serve(void *owner ATTR_UNUSED, struct http_exchange *ex)
+static void serve(void *, struct http_exchange *ex)
 {
 	static const struct http_stream stream = { on_take, on_fill, on_over };
 	const char *path = http_request(ex)->path;
@@ -157,7 +154,7 @@ static int read_status(int fd)
 	return atoi(got + strlen("HTTP/1.1 "));
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct http_route routes[] = {
 		{ "GET, PUT /", serve, NULL }, { 0 }
@@ -169,7 +166,7 @@ static int setup(void **state ATTR_UNUSED)
 			      routes, NULL);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	while (f.n_fds)
 		close(f.fds[--f.n_fds]);
@@ -178,7 +175,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return f.served - f.over;
 }
 
-static void idle_connections_time_out(void **state ATTR_UNUSED)
+static void idle_connections_time_out(void **)
 {
 	const int idle_new = dial(""), idle_keep_alive = dial(GET("/"));
 
@@ -190,7 +187,7 @@ static void idle_connections_time_out(void **state ATTR_UNUSED)
 	UNTIL(is_cut(idle_new) && is_cut(idle_keep_alive));
 }
 
-static void a_head_that_trickles_is_ended(void **state ATTR_UNUSED)
+static void a_head_that_trickles_is_ended(void **)
 {
 	const int fd = dial("GET / HTTP/1.1\r\n");
 
@@ -205,7 +202,7 @@ static void a_head_that_trickles_is_ended(void **state ATTR_UNUSED)
 	assert_int_equal(f.served, 0);
 }
 
-static void a_refused_body_that_trickles_is_ended(void **state ATTR_UNUSED)
+static void a_refused_body_that_trickles_is_ended(void **)
 {
 	const int fd = dial(PUT("/", "Content-Length: 1000"));
 
@@ -232,19 +229,19 @@ static void body_goes_on_and_stops(int fd, const char *byte, uint64_t limit_ms)
 	UNTIL(is_cut(fd) && f.over);
 }
 
-static void a_body_may_be_slow_but_not_stop(void **state ATTR_UNUSED)
+static void a_body_may_be_slow_but_not_stop(void **)
 {
 	body_goes_on_and_stops(dial(PUT("/take", "Content-Length: 9")), "x",
 			       HTTP_BODY_MS);
 }
 
-static void a_body_without_a_length_may_pause_long(void **state ATTR_UNUSED)
+static void a_body_without_a_length_may_pause_long(void **)
 {
 	body_goes_on_and_stops(dial(PUT("/take", "Transfer-Encoding: chunked")),
 			       "1\r\nx\r\n", HTTP_OPEN_BODY_MS);
 }
 
-static void a_client_that_stops_reading_times_out(void **state ATTR_UNUSED)
+static void a_client_that_stops_reading_times_out(void **)
 {
 	static char sink[1 << 20];
 	const int fd = dial(GET("/long"));
@@ -267,7 +264,7 @@ static void a_client_that_stops_reading_times_out(void **state ATTR_UNUSED)
 	assert_int_equal(errno, ECONNRESET);
 }
 
-static void a_handler_may_take_any_time(void **state ATTR_UNUSED)
+static void a_handler_may_take_any_time(void **)
 {
 	const int fd = dial(GET("/held"));
 
@@ -278,7 +275,7 @@ static void a_handler_may_take_any_time(void **state ATTR_UNUSED)
 	assert_int_equal(read_status(fd), 200);
 }
 
-static void idle_floods_do_not_displace_keep_alive(void **state ATTR_UNUSED)
+static void idle_floods_do_not_displace_keep_alive(void **)
 {
 	const int idle_keep_alive = dial(GET("/"));
 
@@ -312,7 +309,7 @@ static size_t send_endlessly(const char *first, const char *again)
 }
 
 /* The clock does not advance.  The bounds allow for the sockets' buffers. */
-static void endless_requests_are_refused_early(void **state ATTR_UNUSED)
+static void endless_requests_are_refused_early(void **)
 {
 	static const char *const heads[][2] = {
 		{ "", "G" },

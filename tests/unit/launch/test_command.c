@@ -15,13 +15,13 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	unsetenv("ACACHED_MASTER");
 	command_close(&f.c);
@@ -50,7 +50,7 @@ static void refuses(const char *line, const char *words)
 		fail_msg("\"%s\" is not in \"%s\"", words, f.err.msg);
 }
 
-static void roles_start_in_their_order(void **state ATTR_UNUSED)
+static void roles_start_in_their_order(void **)
 {
 	assert_int_equal(parse("--role=fuse,master /mnt"), 0);
 	assert_int_equal(f.c.n_roles, 2);
@@ -62,7 +62,7 @@ static void roles_start_in_their_order(void **state ATTR_UNUSED)
 	assert_false(command_has_role(&f.c, "worker"));
 }
 
-static void options_stand_anywhere(void **state ATTR_UNUSED)
+static void options_stand_anywhere(void **)
 {
 	assert_int_equal(parse("/mnt --role fuse /sub -o xattr -o ro,noexec "
 			       "--background --set a=b --state /s"),
@@ -76,7 +76,7 @@ static void options_stand_anywhere(void **state ATTR_UNUSED)
 	assert_null(f.c.sets[2]);
 }
 
-static void masters_come_from_options_or_environment(void **state ATTR_UNUSED)
+static void masters_come_from_options_or_environment(void **)
 {
 	setenv("ACACHED_MASTER", "h:1", 1);
 	assert_int_equal(parse("--role=worker --master i:2"), 0);
@@ -88,7 +88,7 @@ static void masters_come_from_options_or_environment(void **state ATTR_UNUSED)
 	assert_int_equal(f.c.n_sets, 0);
 }
 
-static void misuse_is_refused(void **state ATTR_UNUSED)
+static void misuse_is_refused(void **)
 {
 	refuses("", "--role is required");
 	refuses("--role=fuse", "requires a MOUNTPOINT");
@@ -99,7 +99,7 @@ static void misuse_is_refused(void **state ATTR_UNUSED)
 	refuses("--role=master --config", "--config requires a value");
 }
 
-static void a_child_gets_what_it_needs_and_no_secret(void **state ATTR_UNUSED)
+static void a_child_gets_what_it_needs_and_no_secret(void **)
 {
 	char **argv, all[512] = "";
 	int i;
@@ -118,7 +118,7 @@ static void a_child_gets_what_it_needs_and_no_secret(void **state ATTR_UNUSED)
 				 "--set=a=b -oxattr -- /real/m /sub ");
 }
 
-static void what_a_child_gets_is_understood(void **state ATTR_UNUSED)
+static void what_a_child_gets_is_understood(void **)
 {
 	assert_int_equal(parse("--starts=3 --child=fuse --log=/l --set=a=b "
 			       "-oxattr -- /m /sub"),
@@ -130,7 +130,7 @@ static void what_a_child_gets_is_understood(void **state ATTR_UNUSED)
 	assert_string_equal(f.c.mountpoint, "/m");
 }
 
-static void values_of_options_are_wiped(void **state ATTR_UNUSED)
+static void values_of_options_are_wiped(void **)
 {
 	char a[] = "acached", b[] = "--option=aws.secretKey=sesame",
 	     c[] = "--option", d[] = "aws.secretKey=open=sesame",
@@ -163,7 +163,7 @@ static void completes(const char *before, const char *word, const char *wanted)
 	free(text);
 }
 
-static void words_are_completed(void **state ATTR_UNUSED)
+static void words_are_completed(void **)
 {
 	completes("", "--role=m", "--role=master\n");
 	completes("--role", "master,",

@@ -30,7 +30,7 @@ static void configure(const char *more)
 		 tempdir_file(f.dir, "conf", text));
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	snprintf(f.state, sizeof(f.state), "%s/state", f.dir);
@@ -43,7 +43,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	found_cluster_close(&f.found);
 	mountpoints_free(f.mountpoints);
@@ -83,7 +83,7 @@ static void is_in_state_dir(const char *path, const char *name)
 	assert_string_equal(path + len, name);
 }
 
-static void explicit_masters_take_precedence(void **state ATTR_UNUSED)
+static void explicit_masters_take_precedence(void **)
 {
 	start_master();
 	setenv("ACACHED_MASTER", "env:1", 1);
@@ -96,8 +96,7 @@ static void explicit_masters_take_precedence(void **state ATTR_UNUSED)
 	assert_string_equal(f.found.masters, "env:1");
 }
 
-static void a_master_of_this_host_is_found_by_its_socket(
-	void **state ATTR_UNUSED)
+static void a_master_of_this_host_is_found_by_its_socket(void **)
 {
 	start_master();
 	assert_int_equal(find(NULL, NULL), 0);
@@ -108,7 +107,7 @@ static void a_master_of_this_host_is_found_by_its_socket(
 	is_in_state_dir(f.found.masters + 5, "/master/sock");
 }
 
-static void configured_masters_come_with_their_key(void **state ATTR_UNUSED)
+static void configured_masters_come_with_their_key(void **)
 {
 	configure("master.addresses: a:1, b:2\ncluster.key-file: /k\n");
 	assert_int_equal(find(NULL, NULL), 0);
@@ -118,7 +117,7 @@ static void configured_masters_come_with_their_key(void **state ATTR_UNUSED)
 	assert_string_equal(f.found.key_file, "/k");
 }
 
-static void a_missing_cluster_is_explained(void **state ATTR_UNUSED)
+static void a_missing_cluster_is_explained(void **)
 {
 	assert_int_equal(find(NULL, NULL), -ENOENT);
 	assert_non_null(strstr(f.err.msg, "no cluster runs in "));
@@ -138,8 +137,7 @@ static void is_path(const char *path, const char *want, bool mounted)
 	free(out);
 }
 
-static void a_path_below_a_mountpoint_maps_to_the_namespace(
-	void **state ATTR_UNUSED)
+static void a_path_below_a_mountpoint_maps_to_the_namespace(void **)
 {
 	is_path("/mnt/data/a/../b.png", "/sets/b.png", true);
 	is_path("/mnt/data", "/sets", true);
@@ -148,7 +146,7 @@ static void a_path_below_a_mountpoint_maps_to_the_namespace(
 	is_path("/a//./b/../c/", "/a/c", false);
 }
 
-static void other_relative_paths_are_refused(void **state ATTR_UNUSED)
+static void other_relative_paths_are_refused(void **)
 {
 	const struct mountpoint *at;
 	char *out;
@@ -162,7 +160,7 @@ static void other_relative_paths_are_refused(void **state ATTR_UNUSED)
 }
 
 /* With fusermount3, any account can mount something that looks like ours. */
-static void another_accounts_mountpoint_is_not_chosen(void **state ATTR_UNUSED)
+static void another_accounts_mountpoint_is_not_chosen(void **)
 {
 	struct find_target target = { .path = "/sets/a" };
 	const struct mountpoint *m;

@@ -19,7 +19,7 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char *real;
 
@@ -31,7 +31,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fuse_mount_close(&f.m);
 	tempdir_remove(f.dir);
@@ -44,7 +44,7 @@ static void says(const char *words)
 		fail_msg("\"%s\" is not in \"%s\"", words, f.err.msg);
 }
 
-static void words_are_flags_or_the_roles(void **state ATTR_UNUSED)
+static void words_are_flags_or_the_roles(void **)
 {
 	assert_int_equal(fuse_mount_options(&f.m,
 					    "rw,noexec,xattr,_netdev,nofail,"
@@ -72,7 +72,7 @@ static int parse(const char *options)
 	return fuse_mount_options(&f.m, options, &f.err);
 }
 
-static void a_mount_group_is_a_number(void **state ATTR_UNUSED)
+static void a_mount_group_is_a_number(void **)
 {
 	uint32_t gid;
 
@@ -88,7 +88,7 @@ static void a_mount_group_is_a_number(void **state ATTR_UNUSED)
 	says("-o mount_group=staff: not a group ID");
 }
 
-static void the_later_of_two_flags_counts(void **state ATTR_UNUSED)
+static void the_later_of_two_flags_counts(void **)
 {
 	assert_int_equal(parse("sync,noatime,lazytime,nosymfollow,nodiratime"),
 			 0);
@@ -98,7 +98,7 @@ static void the_later_of_two_flags_counts(void **state ATTR_UNUSED)
 	assert_int_equal(f.m.flags, MS_STRICTATIME | MS_DIRSYNC);
 }
 
-static void only_writable_makes_it_writable(void **state ATTR_UNUSED)
+static void only_writable_makes_it_writable(void **)
 {
 	assert_int_equal(parse("rw,defaults"), 0);
 	assert_false(fuse_mount_is_writable(&f.m));
@@ -121,7 +121,7 @@ static void only_writable_makes_it_writable(void **state ATTR_UNUSED)
 	says("-o write_type=fast: unknown write type; expected async_through");
 }
 
-static void a_mountpoint_is_seen_from_the_root(void **state ATTR_UNUSED)
+static void a_mountpoint_is_seen_from_the_root(void **)
 {
 	char link[4200];
 
@@ -139,7 +139,7 @@ static void a_mountpoint_is_seen_from_the_root(void **state ATTR_UNUSED)
 	assert_int_equal(chdir("/"), 0);
 }
 
-static void what_is_not_there_is_refused(void **state ATTR_UNUSED)
+static void what_is_not_there_is_refused(void **)
 {
 	char path[4200];
 
@@ -152,7 +152,7 @@ static void what_is_not_there_is_refused(void **state ATTR_UNUSED)
 	says("none: cannot be a mountpoint");
 }
 
-static void a_file_is_refused(void **state ATTR_UNUSED)
+static void a_file_is_refused(void **)
 {
 	const char *file = tempdir_file(f.dir, "file", "x");
 
@@ -161,7 +161,7 @@ static void a_file_is_refused(void **state ATTR_UNUSED)
 	says("file: cannot be a mountpoint: Not a directory");
 }
 
-static void a_full_directory_is_refused(void **state ATTR_UNUSED)
+static void a_full_directory_is_refused(void **)
 {
 	assert_int_equal(fuse_mount_resolve(&f.m, f.dir, &f.err), 0);
 	assert_int_equal(fuse_mount_prepare(&f.m, &f.err), 0);
@@ -172,7 +172,7 @@ static void a_full_directory_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(fuse_mount_prepare(&f.m, &f.err), 0);
 }
 
-static void what_others_mounted_is_refused(void **state ATTR_UNUSED)
+static void what_others_mounted_is_refused(void **)
 {
 	assert_int_equal(fuse_mount_resolve(&f.m, "/proc", &f.err), 0);
 	assert_int_equal(fuse_mount_prepare(&f.m, &f.err), -EBUSY);

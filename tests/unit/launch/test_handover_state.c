@@ -21,7 +21,7 @@ static int check_state_of(const char *release, struct err *err)
 	return rv;
 }
 
-static void the_previous_release_is_taken_over(void **state ATTR_UNUSED)
+static void the_previous_release_is_taken_over(void **)
 {
 	struct err err;
 
@@ -30,7 +30,7 @@ static void the_previous_release_is_taken_over(void **state ATTR_UNUSED)
 	assert_int_equal(check_state_of("1.0.0", &err), 0);
 }
 
-static void an_earlier_one_is_told_the_step(void **state ATTR_UNUSED)
+static void an_earlier_one_is_told_the_step(void **)
 {
 	struct err err;
 

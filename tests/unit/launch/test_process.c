@@ -28,14 +28,14 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	snprintf(f.folder, sizeof(f.folder), "%s/state/worker", f.dir);
 	return config_load(&f.config, "/dev/null", NULL, NULL);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	config_close(&f.config);
 	tempdir_remove(f.dir);
@@ -57,7 +57,7 @@ static void is_and_free(char *text, const char *wanted)
 	free(text);
 }
 
-static void a_folder_is_used_by_one_process(void **state ATTR_UNUSED)
+static void a_folder_is_used_by_one_process(void **)
 {
 	char wanted[64];
 	int first, second;
@@ -74,7 +74,7 @@ static void a_folder_is_used_by_one_process(void **state ATTR_UNUSED)
 
 /* The holder's number is that of a process that has ended, and whose parent has
  * not asked how. */
-static void a_dead_holders_children_are_waited_for(void **state ATTR_UNUSED)
+static void a_dead_holders_children_are_waited_for(void **)
 {
 	const struct timespec while_we_try = { 0, 100000000 };
 	siginfo_t ended;
@@ -153,7 +153,7 @@ static pid_t start_zombie_holder(const int *gate, pid_t *thread)
 }
 
 /* A dead holder would be awaited for 20 s. */
-static void a_holder_lives_on_in_any_thread(void **state ATTR_UNUSED)
+static void a_holder_lives_on_in_any_thread(void **)
 {
 	pid_t thread, holder = start_zombie_holder(NULL, &thread);
 	const uint64_t began_ms = clock_now_ms();
@@ -168,7 +168,7 @@ static void a_holder_lives_on_in_any_thread(void **state ATTR_UNUSED)
 }
 
 /* A traced thread stays until it is reaped, like one that is slow to exit. */
-static void a_killed_holders_threads_are_waited_for(void **state ATTR_UNUSED)
+static void a_killed_holders_threads_are_waited_for(void **)
 {
 	pid_t thread, holder;
 	bool is_traced;
@@ -188,7 +188,7 @@ static void a_killed_holders_threads_are_waited_for(void **state ATTR_UNUSED)
 	assert_int_equal(waitpid(holder, NULL, 0), holder);
 }
 
-static void folders_of_a_role_are_its_own(void **state ATTR_UNUSED)
+static void folders_of_a_role_are_its_own(void **)
 {
 	char *a = process_role_dir("/s", "fuse", "/mnt/a");
 	char *b = process_role_dir("/s", "fuse", "/mnt/b");
@@ -200,7 +200,7 @@ static void folders_of_a_role_are_its_own(void **state ATTR_UNUSED)
 	is_and_free(process_role_dir("/s", "worker", NULL), "/s/worker");
 }
 
-static void the_state_directory_has_a_default(void **state ATTR_UNUSED)
+static void the_state_directory_has_a_default(void **)
 {
 	if (geteuid() == 0) {
 		is_and_free(process_state_dir(&f.config), "/var/lib/acached");
@@ -212,7 +212,7 @@ static void the_state_directory_has_a_default(void **state ATTR_UNUSED)
 	is_and_free(process_state_dir(&f.config), "/s");
 }
 
-static void keys_and_masters_are_in_it_unless_named(void **state ATTR_UNUSED)
+static void keys_and_masters_are_in_it_unless_named(void **)
 {
 	config_list masters = process_masters(&f.config, "/s");
 
@@ -230,7 +230,7 @@ static void keys_and_masters_are_in_it_unless_named(void **state ATTR_UNUSED)
 	config_list_free(masters);
 }
 
-static void a_pid_file_is_removed_by_its_owner(void **state ATTR_UNUSED)
+static void a_pid_file_is_removed_by_its_owner(void **)
 {
 	char file[4096], text[32] = "";
 	int fd;
@@ -248,7 +248,7 @@ static void a_pid_file_is_removed_by_its_owner(void **state ATTR_UNUSED)
 	assert_int_equal(access(file, F_OK), 0);
 }
 
-static void a_folder_that_cannot_be_made_is_named(void **state ATTR_UNUSED)
+static void a_folder_that_cannot_be_made_is_named(void **)
 {
 	const char *file = tempdir_file(f.dir, "file", "x");
 	char path[4200];
@@ -311,7 +311,7 @@ static void crash(void)
 	kill(getpid(), SIGKILL);
 }
 
-static void the_background_tells_its_starter(void **state ATTR_UNUSED)
+static void the_background_tells_its_starter(void **)
 {
 	char out[256];
 

@@ -16,7 +16,7 @@ static struct fixture {
 	struct role_env env;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	f.env.dir = f.dir;
@@ -27,7 +27,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	close(f.ends[0]);
 	close(f.ends[1]);
@@ -35,7 +35,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void the_supervisor_hears_that_it_serves(void **state ATTR_UNUSED)
+static void the_supervisor_hears_that_it_serves(void **)
 {
 	char packet[64] = "";
 
@@ -44,7 +44,7 @@ static void the_supervisor_hears_that_it_serves(void **state ATTR_UNUSED)
 	assert_string_equal(packet, "Rworker=unix:/s worker=127.0.0.1:7");
 }
 
-static void addresses_are_kept_a_line_each(void **state ATTR_UNUSED)
+static void addresses_are_kept_a_line_each(void **)
 {
 	char path[4200], text[128];
 	size_t n;
@@ -62,7 +62,7 @@ static void addresses_are_kept_a_line_each(void **state ATTR_UNUSED)
 }
 
 /* A full disk must not keep it from serving. */
-static void it_serves_where_nothing_can_be_kept(void **state ATTR_UNUSED)
+static void it_serves_where_nothing_can_be_kept(void **)
 {
 	char packet[64] = "";
 

@@ -4,7 +4,6 @@
 #include "lib/test.h"
 
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +21,7 @@ static struct fixture {
 	int manager;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	struct sockaddr_un at = { .sun_family = AF_UNIX };
 
@@ -34,7 +33,7 @@ static int setup(void **state ATTR_UNUSED)
 	return setenv("NOTIFY_SOCKET", at.sun_path, 1);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	unsetenv("NOTIFY_SOCKET");
 	close(f.manager);
@@ -45,7 +44,7 @@ static int teardown(void **state ATTR_UNUSED)
 /* Receives the next datagram.  Returns its attached descriptor, or -1. */
 static int hear(char *text, size_t size)
 {
-	_Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+	alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
 	struct iovec iov = { text, size - 1 };
 	struct msghdr msg = { .msg_iov = &iov,
 			      .msg_iovlen = 1,
@@ -60,7 +59,7 @@ static int hear(char *text, size_t size)
 	return fd;
 }
 
-static void notifications_reach_the_manager(void **state ATTR_UNUSED)
+static void notifications_reach_the_manager(void **)
 {
 	char text[64];
 
@@ -73,7 +72,7 @@ static void notifications_reach_the_manager(void **state ATTR_UNUSED)
 	assert_string_equal(text, "");
 }
 
-static void a_descriptor_is_kept_until_it_is_dropped(void **state ATTR_UNUSED)
+static void a_descriptor_is_kept_until_it_is_dropped(void **)
 {
 	char text[128], c = 0;
 	int ends[2], fd;
@@ -127,7 +126,7 @@ static int inherit(bool ours)
 	return is_open(3) ? 5 : is_open(4) != ours ? 6 : 0;
 }
 
-static void only_passed_descriptors_stay_open(void **state ATTR_UNUSED)
+static void only_passed_descriptors_stay_open(void **)
 {
 	int ours, status;
 	pid_t pid;

@@ -22,13 +22,13 @@ static struct fixture {
 	int status;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	return pipe2(f.out, O_CLOEXEC);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	close(f.out[0]);
 	return 0;
@@ -36,8 +36,7 @@ static int teardown(void **state ATTR_UNUSED)
 
 static void run(struct spawn *s, const char *script)
 {
-	char *const argv[] = { (char *)(uintptr_t) "sh",
-			       (char *)(uintptr_t) "-c",
+	char *const argv[] = { (char *)(uintptr_t)"sh", (char *)(uintptr_t)"-c",
 			       (char *)(uintptr_t)script, NULL };
 	size_t n = 0;
 	ssize_t got;
@@ -57,7 +56,7 @@ static void run(struct spawn *s, const char *script)
 	f.status = spawn_wait(pid);
 }
 
-static void a_child_has_what_it_is_given(void **state ATTR_UNUSED)
+static void a_child_has_what_it_is_given(void **)
 {
 	char *dir = tempdir_make();
 	struct spawn s = { .n_fds = 3 };
@@ -74,7 +73,7 @@ static void a_child_has_what_it_is_given(void **state ATTR_UNUSED)
 	assert_int_equal(f.status, 0);
 }
 
-static void only_the_stop_signal_stays_blocked(void **state ATTR_UNUSED)
+static void only_the_stop_signal_stays_blocked(void **)
 {
 	struct spawn s = { 0 };
 	sigset_t all, before;
@@ -86,7 +85,7 @@ static void only_the_stop_signal_stays_blocked(void **state ATTR_UNUSED)
 	assert_int_equal(strtoull(f.text, NULL, 16), 1ull << (SIGNAL_STOP - 1));
 }
 
-static void a_variable_can_be_added(void **state ATTR_UNUSED)
+static void a_variable_can_be_added(void **)
 {
 	struct spawn s = { .variable = "SPAWNED=yes" };
 
@@ -95,7 +94,7 @@ static void a_variable_can_be_added(void **state ATTR_UNUSED)
 	assert_int_equal(WEXITSTATUS(f.status), 3);
 }
 
-static void a_missing_program_is_127(void **state ATTR_UNUSED)
+static void a_missing_program_is_127(void **)
 {
 	struct spawn s = { .program = "/no/such/program" };
 
@@ -105,10 +104,10 @@ static void a_missing_program_is_127(void **state ATTR_UNUSED)
 }
 
 /* The pipe's end shows that the grandchild is gone. */
-static void it_dies_with_its_parent(void **state ATTR_UNUSED)
+static void it_dies_with_its_parent(void **)
 {
-	char *const argv[] = { (char *)(uintptr_t) "sleep",
-			       (char *)(uintptr_t) "1000", NULL };
+	char *const argv[] = { (char *)(uintptr_t)"sleep",
+			       (char *)(uintptr_t)"1000", NULL };
 	const struct spawn s = { .program = "sleep",
 				 .argv = argv,
 				 .out_fd = f.out[1],
@@ -146,7 +145,7 @@ static void watch_parent(int ready)
 }
 
 /* The threads of a killed process exit one by one. */
-static void a_parent_is_dead_with_its_first_thread(void **state ATTR_UNUSED)
+static void a_parent_is_dead_with_its_first_thread(void **)
 {
 	const pid_t parent = fork();
 	static pid_t child;

@@ -63,14 +63,14 @@ int __wrap_poll(struct pollfd *fds, nfds_t n, int ms)
 	return __real_poll(fds, n, 0);
 }
 
-static void on_ready(void *owner ATTR_UNUSED, const char *addresses)
+static void on_ready(void *, const char *addresses)
 {
 	snprintf(f.ready, sizeof(f.ready), "%s", addresses);
 	if (!f.leave_running)
 		kill(getpid(), SIGTERM);
 }
 
-static void on_warning(void *owner ATTR_UNUSED, const char *what)
+static void on_warning(void *, const char *what)
 {
 	const size_t len = strlen(f.warnings);
 
@@ -78,17 +78,17 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 	dprintf(f.notes, "warned\n");
 }
 
-static bool is_over(void *owner ATTR_UNUSED)
+static bool is_over(void *)
 {
 	return f.over;
 }
 
-static void on_ending(void *owner ATTR_UNUSED)
+static void on_ending(void *)
 {
 	f.endings++;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static char program[4096];
 	const char *top = getenv("top_builddir");
@@ -106,7 +106,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	close(f.notes);
 	tempdir_remove(f.dir);
@@ -166,7 +166,7 @@ static int count_notes(const char *line)
 	return count;
 }
 
-static void the_last_started_is_ended_first(void **state ATTR_UNUSED)
+static void the_last_started_is_ended_first(void **)
 {
 	add("a", "serve");
 	add("b", "serve");
@@ -177,7 +177,7 @@ static void the_last_started_is_ended_first(void **state ATTR_UNUSED)
 	assert_int_equal(count_notes("b ends 0\na ends 0\n"), 1);
 }
 
-static void a_child_that_crashes_is_started_again(void **state ATTR_UNUSED)
+static void a_child_that_crashes_is_started_again(void **)
 {
 	const uint64_t begin = now_ms();
 
@@ -187,7 +187,7 @@ static void a_child_that_crashes_is_started_again(void **state ATTR_UNUSED)
 	assert_true(now_ms() - begin < 5000);
 }
 
-static void one_that_served_is_started_again(void **state ATTR_UNUSED)
+static void one_that_served_is_started_again(void **)
 {
 	f.leave_running = true; /* the third child sends us SIGTERM */
 	add("a", "die-twice");
@@ -195,7 +195,7 @@ static void one_that_served_is_started_again(void **state ATTR_UNUSED)
 	assert_int_equal(count_notes("a serves 0\na serves 1\n"), 1);
 }
 
-static void a_first_start_that_fails_says_why(void **state ATTR_UNUSED)
+static void a_first_start_that_fails_says_why(void **)
 {
 	add("a", "serve");
 	add("b", "refuse");
@@ -205,7 +205,7 @@ static void a_first_start_that_fails_says_why(void **state ATTR_UNUSED)
 	assert_string_equal(f.ready, "");
 }
 
-static void a_program_that_is_not_there_says_so(void **state ATTR_UNUSED)
+static void a_program_that_is_not_there_says_so(void **)
 {
 	add("a", "serve");
 	f.o.program = "/no/such/program";
@@ -213,7 +213,7 @@ static void a_program_that_is_not_there_says_so(void **state ATTR_UNUSED)
 	assert_string_equal(f.err.msg, "a exited with status 127");
 }
 
-static void it_gives_up_in_the_end(void **state ATTR_UNUSED)
+static void it_gives_up_in_the_end(void **)
 {
 	add("a", "crash-always");
 	assert_int_equal(supervisor_run(&f.o, &f.err), -ECHILD);
@@ -222,7 +222,7 @@ static void it_gives_up_in_the_end(void **state ATTR_UNUSED)
 
 /* Some of the step sizes end a pause between the supervisor's decision not to
  * start the child yet and its calculation of how long to wait. */
-static void a_restart_is_not_missed_if_time_passes(void **state ATTR_UNUSED)
+static void a_restart_is_not_missed_if_time_passes(void **)
 {
 	add("a", "crash-always");
 	for (f.step_ms = 40; f.step_ms < 80; f.step_ms += 8) {
@@ -231,7 +231,7 @@ static void a_restart_is_not_missed_if_time_passes(void **state ATTR_UNUSED)
 	}
 }
 
-static void one_that_never_is_ready_is_given_up(void **state ATTR_UNUSED)
+static void one_that_never_is_ready_is_given_up(void **)
 {
 	struct supervised *hangs = add("a", "hang");
 
@@ -240,7 +240,7 @@ static void one_that_never_is_ready_is_given_up(void **state ATTR_UNUSED)
 	assert_string_equal(f.err.msg, "a was not ready in time");
 }
 
-static void a_command_runs_once_after_its_role(void **state ATTR_UNUSED)
+static void a_command_runs_once_after_its_role(void **)
 {
 	add("a", "serve");
 	add_command("c", "do");
@@ -249,7 +249,7 @@ static void a_command_runs_once_after_its_role(void **state ATTR_UNUSED)
 	notes_are("a serves 0\nc done -1\na ends 0\n");
 }
 
-static void a_role_waits_for_another(void **state ATTR_UNUSED)
+static void a_role_waits_for_another(void **)
 {
 	add("b", "serve")->after = "a";
 	add("a", "serve");
@@ -257,7 +257,7 @@ static void a_role_waits_for_another(void **state ATTR_UNUSED)
 	notes_are("a serves 0\nb serves 0\na ends 0\nb ends 0\n");
 }
 
-static void a_command_that_fails_ends_all(void **state ATTR_UNUSED)
+static void a_command_that_fails_ends_all(void **)
 {
 	add("a", "serve");
 	add_command("c", "say-and-fail");
@@ -267,7 +267,7 @@ static void a_command_that_fails_ends_all(void **state ATTR_UNUSED)
 	notes_are("a serves 0\na ends 0\n");
 }
 
-static void what_is_over_is_not_started_again(void **state ATTR_UNUSED)
+static void what_is_over_is_not_started_again(void **)
 {
 	add("a", "do")->can_be_over = true;
 	f.over = true;
@@ -276,14 +276,14 @@ static void what_is_over_is_not_started_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.endings, 1);
 }
 
-static void its_end_is_prepared(void **state ATTR_UNUSED)
+static void its_end_is_prepared(void **)
 {
 	add("a", "serve")->can_be_over = true;
 	assert_int_equal(supervisor_run(&f.o, &f.err), 0);
 	assert_int_equal(f.endings, 1);
 }
 
-static void warnings_reach_the_user(void **state ATTR_UNUSED)
+static void warnings_reach_the_user(void **)
 {
 	add("a", "warn");
 	add_command("b", "warn-and-do");
@@ -292,7 +292,7 @@ static void warnings_reach_the_user(void **state ATTR_UNUSED)
 	assert_string_equal(f.ready, "a=here");
 }
 
-static void a_slow_start_is_told_of_and_waited_for(void **state ATTR_UNUSED)
+static void a_slow_start_is_told_of_and_waited_for(void **)
 {
 	add("a", "load");
 	f.o.slow_ms = 100;
@@ -301,7 +301,7 @@ static void a_slow_start_is_told_of_and_waited_for(void **state ATTR_UNUSED)
 	assert_string_equal(f.ready, "a=here");
 }
 
-static void starts_are_counted_from_those_before(void **state ATTR_UNUSED)
+static void starts_are_counted_from_those_before(void **)
 {
 	add("a", "serve")->starts = 7;
 	assert_int_equal(supervisor_run(&f.o, &f.err), 0);

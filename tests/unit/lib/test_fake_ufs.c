@@ -20,7 +20,7 @@ static struct fixture {
 	ssize_t result;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	struct ufs_env env = { 0 };
 
@@ -31,7 +31,7 @@ static int setup(void **state ATTR_UNUSED)
 	return fake_ufs_open(&f.ufs, &env, "fake://b", NULL);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fake_ufs_drop(f.loop);
 	fake_ufs_free(f.storage);
@@ -52,7 +52,7 @@ static void on_done(struct ufs_req *req, ssize_t result)
 	}
 }
 
-static void on_progress(struct ufs_req *req ATTR_UNUSED, size_t n ATTR_UNUSED)
+static void on_progress(struct ufs_req *, size_t)
 {
 	f.pieces++;
 }
@@ -94,7 +94,7 @@ static const char *list(const char *path)
 	return f.names;
 }
 
-static void bytes_follow_from_the_version(void **state ATTR_UNUSED)
+static void bytes_follow_from_the_version(void **)
 {
 	uint64_t one = fake_ufs_put(f.storage, "d/a", 1000000), two;
 	struct ufs_version v;
@@ -120,7 +120,7 @@ static void bytes_follow_from_the_version(void **state ATTR_UNUSED)
 	assert_int_equal(read_at("d/a", 0, 10), -ENOENT);
 }
 
-static void paths_make_directories(void **state ATTR_UNUSED)
+static void paths_make_directories(void **)
 {
 	fake_ufs_put(f.storage, "b", 1);
 	fake_ufs_put(f.storage, "a/x/1", 1);
@@ -138,7 +138,7 @@ static void paths_make_directories(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, -ENOENT);
 }
 
-static void a_stat_tells_files_from_directories(void **state ATTR_UNUSED)
+static void a_stat_tells_files_from_directories(void **)
 {
 	fake_ufs_put(f.storage, "a/x", 3);
 	set("a", 0, 0);
@@ -156,7 +156,7 @@ static void a_stat_tells_files_from_directories(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, -ENOENT);
 }
 
-static void requests_take_time_and_fail_as_told(void **state ATTR_UNUSED)
+static void requests_take_time_and_fail_as_told(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 10, .max_ms = 20 };
 
@@ -189,7 +189,7 @@ static void requests_take_time_and_fail_as_told(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, 1);
 }
 
-static void overlapping_reads_are_counted(void **state ATTR_UNUSED)
+static void overlapping_reads_are_counted(void **)
 {
 	const struct fake_ufs_numbers *n = fake_ufs_numbers(f.storage);
 	const uint64_t offsets[] = { 0, 10, 19 };
@@ -216,7 +216,7 @@ static void overlapping_reads_are_counted(void **state ATTR_UNUSED)
 	assert_int_equal(n->bytes, 30);
 }
 
-static void a_crash_ends_requests_unanswered(void **state ATTR_UNUSED)
+static void a_crash_ends_requests_unanswered(void **)
 {
 	fake_ufs_put(f.storage, "a", 1);
 	set("a", 0, 1);

@@ -22,10 +22,13 @@ static bool count(struct history_state *s, const struct history_op *op)
 	return true;
 }
 
-#define DID(from, to, kind, value)                                  \
-	{                                                           \
-		.called = (from), .answered = (to), .what = (kind), \
-		.given = { (value) }, .got = { (value) },           \
+#define DID(from, to, kind, value)    \
+	{                             \
+		.called = (from),     \
+		.answered = (to),     \
+		.what = (kind),       \
+		.given = { (value) }, \
+		.got = { (value) },   \
 	}
 
 static enum history_verdict check(const struct history_op *ops, size_t n,
@@ -37,7 +40,7 @@ static enum history_verdict check(const struct history_op *ops, size_t n,
 	return history_check(copy, n, count, stuck);
 }
 
-static void concurrent_operations_may_have_any_order(void **state ATTR_UNUSED)
+static void concurrent_operations_may_have_any_order(void **)
 {
 	const struct history_op ops[] = {
 		DID(1, 2, SET, 1),   DID(3, 10, SET, 2), DID(4, 5, GET, 2),
@@ -49,7 +52,7 @@ static void concurrent_operations_may_have_any_order(void **state ATTR_UNUSED)
 	assert_int_equal(check(ops, ARRAY_SIZE(ops), &stuck), HISTORY_GOOD);
 }
 
-static void a_lost_write_is_found(void **state ATTR_UNUSED)
+static void a_lost_write_is_found(void **)
 {
 	const struct history_op ops[] = {
 		DID(1, 2, SET, 1),
@@ -62,10 +65,11 @@ static void a_lost_write_is_found(void **state ATTR_UNUSED)
 	assert_int_equal(stuck, 2);
 }
 
-static void a_stale_read_is_found(void **state ATTR_UNUSED)
+static void a_stale_read_is_found(void **)
 {
 	const struct history_op ops[] = {
-		DID(1, 2, SET, 1), DID(3, 20, SET, 2),
+		DID(1, 2, SET, 1),
+		DID(3, 20, SET, 2),
 		DID(4, 6, GET, 2), /* sees the new value */
 		DID(7, 9, GET, 1), /* starts later, but sees the old one */
 	};
@@ -75,7 +79,7 @@ static void a_stale_read_is_found(void **state ATTR_UNUSED)
 	assert_int_equal(stuck, 3);
 }
 
-static void a_double_apply_is_found(void **state ATTR_UNUSED)
+static void a_double_apply_is_found(void **)
 {
 	const struct history_op ops[] = {
 		DID(1, 2, SET, 1),
@@ -87,7 +91,7 @@ static void a_double_apply_is_found(void **state ATTR_UNUSED)
 	assert_int_equal(check(ops, ARRAY_SIZE(ops), &stuck), HISTORY_BAD);
 }
 
-static void an_unanswered_operation_may_take_effect(void **state ATTR_UNUSED)
+static void an_unanswered_operation_may_take_effect(void **)
 {
 	const struct history_op late[] = {
 		DID(1, 2, SET, 1),

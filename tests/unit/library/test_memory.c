@@ -5,7 +5,7 @@
 
 #include "library/memory.h"
 
-static void freed_buffers_are_reused(void **state ATTR_UNUSED)
+static void freed_buffers_are_reused(void **)
 {
 	char *a = memory_get(100000), *b = memory_get(100000), *c;
 
@@ -23,7 +23,7 @@ static void freed_buffers_are_reused(void **state ATTR_UNUSED)
 }
 
 /* Each buffer has its full size and overlaps no other. */
-static void sizes_do_not_mix(void **state ATTR_UNUSED)
+static void sizes_do_not_mix(void **)
 {
 	static const size_t sizes[] = { 1,     4032,  4033,  5000,   8191,
 					16385, 70001, 98304, 131072, 1u << 20 };
@@ -44,7 +44,7 @@ static void sizes_do_not_mix(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_pool_has_a_size_limit(void **state ATTR_UNUSED)
+static void the_pool_has_a_size_limit(void **)
 {
 	enum { N = 40, SIZE = 4 << 20 };
 	void *at[N];

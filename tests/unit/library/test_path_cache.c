@@ -61,8 +61,7 @@ static uint64_t await(void)
 	return ms;
 }
 
-static void on_done(struct cluster_call *call, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *call, int code, const void *)
 {
 	f.pending--;
 	f.code = code;
@@ -90,8 +89,7 @@ static uint64_t replace(uint64_t length)
 	return await();
 }
 
-static void on_found(struct path_lookup *l ATTR_UNUSED, int code,
-		     const struct attr *a)
+static void on_found(struct path_lookup *, int code, const struct attr *a)
 {
 	f.pending--;
 	f.code = code;
@@ -125,7 +123,7 @@ static void warm_up(void)
 	assert_true(is_hit("/data/a"));
 }
 
-static void count_session(void *n, uint64_t id ATTR_UNUSED)
+static void count_session(void *n, uint64_t)
 {
 	++*(unsigned *)n;
 }
@@ -140,12 +138,12 @@ static unsigned sessions(void)
 	return n;
 }
 
-static void on_released(void *owner ATTR_UNUSED)
+static void on_released(void *)
 {
 	f.pending--;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.loop = sim_new();
@@ -164,7 +162,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	f.pending++;
 	path_cache_release(f.cache, on_released, NULL);
@@ -183,7 +181,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void only_a_busy_program_has_a_session(void **state ATTR_UNUSED)
+static void only_a_busy_program_has_a_session(void **)
 {
 	for (unsigned i = 0; i < 2 * BUSY; i++) {
 		assert_false(is_hit("/data/a"));
@@ -207,7 +205,7 @@ static void cut_off_program(bool parted)
 			     parted);
 }
 
-static void a_partition_delays_a_change_by_one_lease(void **state ATTR_UNUSED)
+static void a_partition_delays_a_change_by_one_lease(void **)
 {
 	warm_up();
 	cut_off_program(true);
@@ -217,7 +215,7 @@ static void a_partition_delays_a_change_by_one_lease(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 2);
 }
 
-static void the_cache_outlives_the_leader(void **state ATTR_UNUSED)
+static void the_cache_outlives_the_leader(void **)
 {
 	warm_up();
 	sim_master_crash(&f.masters.at[sim_quorum_elect(&f.masters)]);
@@ -228,7 +226,7 @@ static void the_cache_outlives_the_leader(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 2);
 }
 
-static void a_lookup_can_be_cancelled_at_any_time(void **state ATTR_UNUSED)
+static void a_lookup_can_be_cancelled_at_any_time(void **)
 {
 	path_cache_expect(f.cache, BUSY);
 	for (unsigned ms = 0; ms < 20; ms++) {
@@ -248,7 +246,7 @@ static void delay_disks(uint64_t ms)
 }
 
 /* A session needs a journal record, but a lookup does not. */
-static void a_slow_journal_delays_only_one_lookup(void **state ATTR_UNUSED)
+static void a_slow_journal_delays_only_one_lookup(void **)
 {
 	delay_disks(2000);
 	path_cache_expect(f.cache, BUSY);
@@ -266,7 +264,7 @@ static struct client_operation renewal(uint64_t session, uint64_t program)
 	};
 }
 
-static void programs_leave_sessions_for_mountpoints(void **state ATTR_UNUSED)
+static void programs_leave_sessions_for_mountpoints(void **)
 {
 	for (unsigned i = 1; i <= PROGRAMS_MAX; i++)
 		start(renewal(0, i));
@@ -280,7 +278,7 @@ static void programs_leave_sessions_for_mountpoints(void **state ATTR_UNUSED)
 	warm_up();
 }
 
-static void a_sparse_reader_fetches_few_pages(void **state ATTR_UNUSED)
+static void a_sparse_reader_fetches_few_pages(void **)
 {
 	enum { FILES = 20000, READS = 100 };
 	const uint64_t before = metric_value(METRIC_metadata_prefetched);

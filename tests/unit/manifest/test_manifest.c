@@ -30,13 +30,13 @@ static struct fixture {
 	int rv;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	manifest_sorter_free(f.sorter);
 	manifest_free(f.m);
@@ -47,20 +47,18 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int on_write(void *arg ATTR_UNUSED, const void *bytes, size_t len,
-		    struct err *err ATTR_UNUSED)
+static int on_write(void *, const void *bytes, size_t len, struct err *)
 {
 	text_addn(&f.file, bytes, len);
 	return 0;
 }
 
-static void on_skipped(void *arg ATTR_UNUSED, const char *path,
-		       const char *reason ATTR_UNUSED)
+static void on_skipped(void *, const char *path, const char *)
 {
 	text_addf(&f.skipped, "%s ", path);
 }
 
-static int on_progress(void *arg ATTR_UNUSED, unsigned percent)
+static int on_progress(void *, unsigned percent)
 {
 	assert_in_range(percent, f.percent, 99);
 	f.percent = percent;
@@ -176,7 +174,7 @@ static void make_sample(void)
 }
 
 /* Users keep manifests and digests for years.  Never change the sample file. */
-static void test_format_1_is_unchanged(void **state ATTR_UNUSED)
+static void test_format_1_is_unchanged(void **)
 {
 	const char *top = getenv("top_srcdir");
 	char *path = mem_printf("%s/tests/unit/manifest/format-1.manifest",
@@ -226,7 +224,7 @@ static void check_digest(unsigned n, int width, size_t memory, unsigned stride,
 }
 
 /* The digests are those of tests/lib/manifest.py. */
-static void test_digest_ignores_order_and_memory(void **state ATTR_UNUSED)
+static void test_digest_ignores_order_and_memory(void **)
 {
 	static const char two_levels[] = "783cd159f4bd27f8be6bae4693a8c426a3985"
 					 "d66a9ea0d79a0c1507f78483aea";
@@ -244,7 +242,7 @@ static void test_digest_ignores_order_and_memory(void **state ATTR_UNUSED)
 }
 
 /* The runs are long enough to release disk space during the merge. */
-static void test_long_runs_survive(void **state ATTR_UNUSED)
+static void test_long_runs_survive(void **)
 {
 	char path[1024];
 
@@ -257,7 +255,7 @@ static void test_long_runs_survive(void **state ATTR_UNUSED)
 	assert_true(read_all() == 6001 && !f.rv);
 }
 
-static void test_listing_skips_subtrees(void **state ATTR_UNUSED)
+static void test_listing_skips_subtrees(void **)
 {
 	char path[32];
 
@@ -279,7 +277,7 @@ static void test_listing_skips_subtrees(void **state ATTR_UNUSED)
 	}
 }
 
-static void test_clashes_and_unusable_names(void **state ATTR_UNUSED)
+static void test_clashes_and_unusable_names(void **)
 {
 	static const char *const files[] = { "a/hidden/x", "a.b/c/d", "a",
 					     "a!",         "ab/c",    "ab/c",
@@ -314,7 +312,7 @@ static void test_clashes_and_unusable_names(void **state ATTR_UNUSED)
 	assert_true(read_all() == 1 && !f.rv);
 }
 
-static void test_full_disk_names_the_fix(void **state ATTR_UNUSED)
+static void test_full_disk_names_the_fix(void **)
 {
 	const struct manifest_entry e = { "a", .mode = S_IFREG };
 	struct rlimit old;
@@ -330,7 +328,7 @@ static void test_full_disk_names_the_fix(void **state ATTR_UNUSED)
 	assert_true(strstr(f.err.msg, f.dir) && strstr(f.err.msg, "TMPDIR"));
 }
 
-static void test_every_cut_and_edit_is_refused(void **state ATTR_UNUSED)
+static void test_every_cut_and_edit_is_refused(void **)
 {
 	make_sample();
 	for (size_t i = 0; i < f.file.len; i++) {
@@ -349,7 +347,7 @@ static void test_every_cut_and_edit_is_refused(void **state ATTR_UNUSED)
 	assert_true(!read_all() && f.rv == -EFBIG);
 }
 
-static void test_ranges_may_arrive_twice(void **state ATTR_UNUSED)
+static void test_ranges_may_arrive_twice(void **)
 {
 	const struct manifest_entry *e;
 	struct manifest_range needs[3];

@@ -8,8 +8,7 @@ struct fixture f;
 
 static uint8_t key[32] = "the key of a simulated cluster";
 
-void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
-	    const void *reply ATTR_UNUSED)
+void on_any(struct rpc_pending *, int code, const void *)
 {
 	f.calls++;
 	f.code = code;
@@ -411,7 +410,7 @@ void wait_for(uint64_t job)
 	fail_msg("the job still runs");
 }
 
-int setup(void **state ATTR_UNUSED)
+int setup(void **)
 {
 	char name[32];
 	int i;
@@ -439,7 +438,7 @@ int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-int teardown(void **state ATTR_UNUSED)
+int teardown(void **)
 {
 	int i;
 

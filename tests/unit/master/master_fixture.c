@@ -7,7 +7,7 @@ struct fixture f;
 
 uint8_t key[32] = "the key of a simulated cluster";
 
-int setup(void **state ATTR_UNUSED)
+int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.loop = sim_new();
@@ -26,7 +26,7 @@ int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-int teardown(void **state ATTR_UNUSED)
+int teardown(void **)
 {
 	rpc_client_close(f.client);
 	sim_run(f.loop, 100);
@@ -189,8 +189,7 @@ int getattr(uint64_t id)
 	return await();
 }
 
-static void on_unmount(struct rpc_pending *p, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_unmount(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }

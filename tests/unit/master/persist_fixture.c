@@ -225,8 +225,7 @@ static struct origin origin(void)
 	return (struct origin){ 9 + writer_number, ++f.sequence };
 }
 
-static void on_any(struct rpc_pending *p, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }

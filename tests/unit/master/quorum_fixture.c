@@ -37,7 +37,7 @@ unsigned voters(unsigned i)
 	return sim_quorum_voters(&f.q, i);
 }
 
-int setup(void **state ATTR_UNUSED)
+int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.loop = sim_new();
@@ -48,7 +48,7 @@ int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-int teardown(void **state ATTR_UNUSED)
+int teardown(void **)
 {
 	sim_quorum_close(&f.q);
 	fake_ufs_free(f.bucket);

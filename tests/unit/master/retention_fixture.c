@@ -383,7 +383,7 @@ void cluster_begin(unsigned durable, uint64_t capacity)
 	run(5000);
 }
 
-int teardown(void **state ATTR_UNUSED)
+int teardown(void **)
 {
 	unsigned i;
 

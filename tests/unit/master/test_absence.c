@@ -53,8 +53,7 @@ static void prepare_bucket(int dirs, int files)
 	prepare(dirs, files);
 }
 
-static void on_missed(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_missed(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, -ENOENT);
 	f.calls++;
@@ -80,7 +79,7 @@ static void miss(int n, int dirs, int width)
 	}
 }
 
-static void misses_share_one_listing(void **state ATTR_UNUSED)
+static void misses_share_one_listing(void **)
 {
 	prepare_bucket(1, 50);
 	fake_ufs_set(f.bucket,
@@ -92,7 +91,7 @@ static void misses_share_one_listing(void **state ATTR_UNUSED)
 	assert_int_equal(requests(), 1);
 }
 
-static void a_check_changes_no_known_entry(void **state ATTR_UNUSED)
+static void a_check_changes_no_known_entry(void **)
 {
 	uint64_t before;
 
@@ -108,7 +107,7 @@ static void a_check_changes_no_known_entry(void **state ATTR_UNUSED)
 }
 
 /* Neither a slow reply nor a late miss extends the TTL. */
-static void a_new_name_is_seen_within_the_negative_ttl(void **state ATTR_UNUSED)
+static void a_new_name_is_seen_within_the_negative_ttl(void **)
 {
 	uint64_t began_ms;
 
@@ -127,7 +126,7 @@ static void a_new_name_is_seen_within_the_negative_ttl(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/m/c/0/newer", true), 0);
 }
 
-static void small_directories_are_checked_as_a_tree(void **state ATTR_UNUSED)
+static void small_directories_are_checked_as_a_tree(void **)
 {
 	prepare_bucket(40, 2);
 	fake_ufs_put(f.bucket, "c/7/new", 1);
@@ -142,7 +141,7 @@ static void small_directories_are_checked_as_a_tree(void **state ATTR_UNUSED)
 	assert_int_equal(requests(), 1);
 }
 
-static void a_tree_that_is_too_large_is_given_up(void **state ATTR_UNUSED)
+static void a_tree_that_is_too_large_is_given_up(void **)
 {
 	char path[64];
 
@@ -158,7 +157,7 @@ static void a_tree_that_is_too_large_is_given_up(void **state ATTR_UNUSED)
 	assert_int_equal(requests(), 3);
 }
 
-static void misses_pay_for_a_large_directory(void **state ATTR_UNUSED)
+static void misses_pay_for_a_large_directory(void **)
 {
 	prepare_bucket(1, 4500);
 	for (int i = 0; i < 3; i++) {
@@ -232,17 +231,17 @@ static void renew_while_misses_pay(int dirs)
 	assert_int_equal(requests(), 0);
 }
 
-static void a_directory_is_renewed_while_misses_pay(void **state ATTR_UNUSED)
+static void a_directory_is_renewed_while_misses_pay(void **)
 {
 	renew_while_misses_pay(1);
 }
 
-static void a_tree_is_renewed_while_misses_pay(void **state ATTR_UNUSED)
+static void a_tree_is_renewed_while_misses_pay(void **)
 {
 	renew_while_misses_pay(100);
 }
 
-static void a_failed_renewal_extends_nothing(void **state ATTR_UNUSED)
+static void a_failed_renewal_extends_nothing(void **)
 {
 	prepare_bucket(1, 3);
 	probe(1);
@@ -255,7 +254,7 @@ static void a_failed_renewal_extends_nothing(void **state ATTR_UNUSED)
 }
 
 /* Its folders are no longer trusted after a minute. */
-static void a_writer_pays_for_a_check_of_its_tree(void **state ATTR_UNUSED)
+static void a_writer_pays_for_a_check_of_its_tree(void **)
 {
 	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
 					       .value = str("true") };
@@ -284,7 +283,7 @@ static void a_writer_pays_for_a_check_of_its_tree(void **state ATTR_UNUSED)
 
 /* ---- slow answers ---- */
 
-static void a_slow_listing_ages_from_its_first_page(void **state ATTR_UNUSED)
+static void a_slow_listing_ages_from_its_first_page(void **)
 {
 	prepare_bucket(1, 1);
 	fake_ufs_set(f.bucket,
@@ -296,7 +295,7 @@ static void a_slow_listing_ages_from_its_first_page(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/m/c/0/new", false), 0);
 }
 
-static void a_slow_lookup_ages_from_its_answer(void **state ATTR_UNUSED)
+static void a_slow_lookup_ages_from_its_answer(void **)
 {
 	prepare(1, 1);
 	fake_ufs_set(f.bucket,
@@ -311,7 +310,7 @@ static void a_slow_lookup_ages_from_its_answer(void **state ATTR_UNUSED)
 
 /* ---- failures ---- */
 
-static void a_failed_check_proves_nothing(void **state ATTR_UNUSED)
+static void a_failed_check_proves_nothing(void **)
 {
 	prepare_bucket(1, 3);
 	fake_ufs_put(f.bucket, "c/0/new", 1);
@@ -320,7 +319,7 @@ static void a_failed_check_proves_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(requests(), 1 + LOOKUP);
 }
 
-static void only_object_stores_are_checked(void **state ATTR_UNUSED)
+static void only_object_stores_are_checked(void **)
 {
 	prepare(1, 3);
 	miss(10, 1, 1);
@@ -336,8 +335,7 @@ struct waiting_lookup {
 	int code; /* 1 until it has ended */
 };
 
-static void on_waited(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_waited(struct rpc_pending *p, int code, const void *)
 {
 	container_of(p, struct waiting_lookup, call)->code = code;
 }
@@ -361,7 +359,7 @@ static void set_delays(unsigned list_ms, unsigned stat_ms)
 }
 
 /* The master also stops while the check is running. */
-static void lookups_do_not_wait_for_a_stalled_check(void **state ATTR_UNUSED)
+static void lookups_do_not_wait_for_a_stalled_check(void **)
 {
 	struct waiting_lookup first;
 
@@ -390,7 +388,7 @@ static void start_first_listing(struct waiting_lookup w[2], unsigned list_ms)
 	look_up(&w[1], "/m/a/y.new", false);
 }
 
-static void a_first_listing_answers_waiting_misses(void **state ATTR_UNUSED)
+static void a_first_listing_answers_waiting_misses(void **)
 {
 	struct waiting_lookup w[3], refresh;
 
@@ -409,8 +407,7 @@ static void a_first_listing_answers_waiting_misses(void **state ATTR_UNUSED)
 	assert_int_equal(refresh.code, 0);
 }
 
-static void a_listing_hides_no_key_from_a_waiting_lookup(
-	void **state ATTR_UNUSED)
+static void a_listing_hides_no_key_from_a_waiting_lookup(void **)
 {
 	struct waiting_lookup w[3];
 
@@ -423,8 +420,7 @@ static void a_listing_hides_no_key_from_a_waiting_lookup(
 }
 
 /* The sample finds it at once, and its key is missed after the listing. */
-static void a_listing_hides_no_directory_that_was_found(
-	void **state ATTR_UNUSED)
+static void a_listing_hides_no_directory_that_was_found(void **)
 {
 	struct waiting_lookup w[3];
 
@@ -436,7 +432,7 @@ static void a_listing_hides_no_directory_that_was_found(
 	assert_int_equal(w[2].code, 0);
 }
 
-static void a_stalled_listing_answers_no_miss(void **state ATTR_UNUSED)
+static void a_stalled_listing_answers_no_miss(void **)
 {
 	struct waiting_lookup w[3];
 
@@ -450,7 +446,7 @@ static void a_stalled_listing_answers_no_miss(void **state ATTR_UNUSED)
 }
 
 /* The event comes after the listing, and before an older answer for the key. */
-static void a_listing_answers_no_miss_after_an_event(void **state ATTR_UNUSED)
+static void a_listing_answers_no_miss_after_an_event(void **)
 {
 	struct waiting_lookup w[3];
 
@@ -464,7 +460,7 @@ static void a_listing_answers_no_miss_after_an_event(void **state ATTR_UNUSED)
 	assert_int_equal(w[2].code, 0);
 }
 
-static void a_refused_listing_answers_no_miss(void **state ATTR_UNUSED)
+static void a_refused_listing_answers_no_miss(void **)
 {
 	struct waiting_lookup w[2];
 
@@ -484,14 +480,13 @@ static void a_refused_listing_answers_no_miss(void **state ATTR_UNUSED)
 	assert_int_equal(w[1].code, 0);
 }
 
-static void on_object(struct loader_wait *w ATTR_UNUSED, int code,
-		      const struct err *err ATTR_UNUSED)
+static void on_object(struct loader_wait *, int code, const struct err *)
 {
 	f.code = code;
 }
 
 /* The S3 gateway promises the storage's current state. */
-static void a_listing_answers_no_check_of_an_object(void **state ATTR_UNUSED)
+static void a_listing_answers_no_check_of_an_object(void **)
 {
 	struct loader_wait check = { .done = on_object };
 	struct ufs_object object = { 0 };

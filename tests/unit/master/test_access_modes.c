@@ -23,7 +23,7 @@ static int xattr_as(struct actor *a, const char *path, const char *name,
 		    .xattr = { bytes(name), value });
 }
 
-static void search_and_read_are_needed(void **state ATTR_UNUSED)
+static void search_and_read_are_needed(void **)
 {
 	struct actor *alice = local(ALICE), *bob = local(BOB);
 	const uint64_t file = make("/m/d/e/f", S_IFREG | 0644, ALICE);
@@ -51,8 +51,7 @@ static void search_and_read_are_needed(void **state ATTR_UNUSED)
 	assert_int_equal(last.reply.unstored.paths.n, 0);
 }
 
-static void a_directory_that_is_not_loaded_yet_is_checked(
-	void **state ATTR_UNUSED)
+static void a_directory_that_is_not_loaded_yet_is_checked(void **)
 {
 	struct actor *bob = local(BOB);
 
@@ -69,7 +68,7 @@ static void a_directory_that_is_not_loaded_yet_is_checked(
 			 -EACCES);
 }
 
-static void modes_above_the_scope_do_not_count(void **state ATTR_UNUSED)
+static void modes_above_the_scope_do_not_count(void **)
 {
 	struct actor *bob = scoped("/m/d/e", NULL);
 
@@ -83,7 +82,7 @@ static void modes_above_the_scope_do_not_count(void **state ATTR_UNUSED)
 	assert_int_equal(stat_as(bob, "/m/d/e/f"), -EACCES);
 }
 
-static void acls_count(void **state ATTR_UNUSED)
+static void acls_count(void **)
 {
 	/* user::rw- user:1002:r-- group::--- mask::r-- other::--- */
 	static const char acl[] = "\2\0\0\0"
@@ -114,7 +113,7 @@ static void acls_count(void **state ATTR_UNUSED)
 	assert_true(!last_has("user.a") && last_has(ACL_ACCESS_NAME));
 }
 
-static void new_entries_belong_to_the_caller(void **state ATTR_UNUSED)
+static void new_entries_belong_to_the_caller(void **)
 {
 	struct actor *bob = local(BOB);
 	uint64_t ino;
@@ -135,7 +134,7 @@ static void new_entries_belong_to_the_caller(void **state ATTR_UNUSED)
 	assert_int_equal(attr_at("/m/d/run").mode, S_IFREG | 0755);
 }
 
-static void only_owners_change_attributes(void **state ATTR_UNUSED)
+static void only_owners_change_attributes(void **)
 {
 	struct actor *alice = local(ALICE), *bob = local(BOB);
 	const uint64_t file = make("/m/f", S_IFREG | 04666, ALICE);
@@ -153,7 +152,7 @@ static void only_owners_change_attributes(void **state ATTR_UNUSED)
 	assert_ok(chown_as(local(0), "/m/f", GIVEN_UID, BOB));
 }
 
-static void names_need_write_and_obey_the_sticky_bit(void **state ATTR_UNUSED)
+static void names_need_write_and_obey_the_sticky_bit(void **)
 {
 	struct actor *bob = local(BOB);
 
@@ -189,7 +188,7 @@ static void names_need_write_and_obey_the_sticky_bit(void **state ATTR_UNUSED)
 }
 
 /* Both requests are checked before either is applied. */
-static void a_queued_rename_cannot_redirect_a_change(void **state ATTR_UNUSED)
+static void a_queued_rename_cannot_redirect_a_change(void **)
 {
 	static struct answer swap;
 	struct actor *bob = local(BOB);
@@ -212,7 +211,7 @@ static void a_queued_rename_cannot_redirect_a_change(void **state ATTR_UNUSED)
 	assert_int_equal(id_of("/d/hers/new"), 0);
 }
 
-static void a_walk_has_its_owners_permissions(void **state ATTR_UNUSED)
+static void a_walk_has_its_owners_permissions(void **)
 {
 	struct actor *bob = local(BOB);
 	const schema_bytes words[] = { bytes("/m/x"), bytes("inherited"),
@@ -250,7 +249,7 @@ static int make_executable_by_acl(struct actor *a, const char *path)
 		(schema_bytes){ executable_acl, sizeof(executable_acl) - 1 });
 }
 
-static void no_program_runs_with_a_foreign_group(void **state ATTR_UNUSED)
+static void no_program_runs_with_a_foreign_group(void **)
 {
 	struct actor *bob = local(BOB);
 	uint64_t ino;
@@ -266,7 +265,7 @@ static void no_program_runs_with_a_foreign_group(void **state ATTR_UNUSED)
 }
 
 /* A file:// storage would get the program with its owner and mode. */
-static void a_token_makes_no_set_id_program(void **state ATTR_UNUSED)
+static void a_token_makes_no_set_id_program(void **)
 {
 	struct actor *host = scoped("/m/a", NULL);
 	const uint64_t ino = make("/m/a/run", S_IFREG | 04755, ALICE);
@@ -288,7 +287,7 @@ static void a_token_makes_no_set_id_program(void **state ATTR_UNUSED)
 	assert_int_equal(make_executable_by_acl(host, "/m/a/data"), -EPERM);
 }
 
-static void a_removed_file_keeps_its_mode(void **state ATTR_UNUSED)
+static void a_removed_file_keeps_its_mode(void **)
 {
 	const uint64_t id = write_file(make("/m/f", S_IFREG | 0600, ALICE));
 
@@ -303,7 +302,7 @@ static int change_account(uint32_t deed, uint32_t given, struct user_info u)
 	return CALL(admin, set_user, ORIGIN_NEXT, deed, given, u);
 }
 
-static void a_user_has_its_present_account(void **state ATTR_UNUSED)
+static void a_user_has_its_present_account(void **)
 {
 	struct actor *carol = user("carol", 5, USER_READ | USER_WRITE);
 	const uint64_t file = make("/m/d/f", S_IFREG | 0660, ALICE);
@@ -335,7 +334,7 @@ static void a_user_has_its_present_account(void **state ATTR_UNUSED)
 	assert_int_equal(stat_as(carol, "/m"), -EACCES);
 }
 
-static void recovery_needs_to_write_each_directory(void **state ATTR_UNUSED)
+static void recovery_needs_to_write_each_directory(void **)
 {
 	struct actor *alice = local(ALICE), *bob = local(BOB);
 	struct actor *team = scoped("/m/team", NULL);

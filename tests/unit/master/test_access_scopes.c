@@ -32,7 +32,7 @@ static void assert_rule(unsigned number, unsigned roles)
 			 master_call_name(number));
 }
 
-static void every_open_call_has_a_rule(void **state ATTR_UNUSED)
+static void every_open_call_has_a_rule(void **)
 {
 #define CHECK_ROW(number, name, req, rep) \
 	assert_rule(number, CALL_ACCESS_##name);
@@ -43,7 +43,7 @@ static void every_open_call_has_a_rule(void **state ATTR_UNUSED)
 	assert_int_equal(CALL(team, mounts, .keys = true), -EACCES);
 }
 
-static void ancestors_hold_only_the_way(void **state ATTR_UNUSED)
+static void ancestors_hold_only_the_way(void **)
 {
 	struct actor *two = scoped("/m/a/sub", "/m/z");
 
@@ -69,7 +69,7 @@ static void ancestors_hold_only_the_way(void **state ATTR_UNUSED)
 	assert_int_equal(last.reply.lookup.next.n, 1);
 }
 
-static void an_ancestor_never_changes(void **state ATTR_UNUSED)
+static void an_ancestor_never_changes(void **)
 {
 	static struct answer before;
 
@@ -94,7 +94,7 @@ static void an_ancestor_never_changes(void **state ATTR_UNUSED)
 	assert_int_equal(last.reply.space.inodes, 0);
 }
 
-static void only_the_owner_adds_to_a_list(void **state ATTR_UNUSED)
+static void only_the_owner_adds_to_a_list(void **)
 {
 	const schema_bytes packed = { "\0\x09/m/secret", 11 };
 	struct actor *other = scoped("/m/z", NULL);
@@ -137,7 +137,7 @@ static void on_watch(struct task *t)
 		loop_post(watch.jobs->o.loop, t, on_watch);
 }
 
-static void hidden_paths_keep_iterations_short(void **state ATTR_UNUSED)
+static void hidden_paths_keep_iterations_short(void **)
 {
 	enum { GROUPS = 20, GROUP = 500 };
 	static uint8_t packed[PATH_LIST_PART_BYTES];
@@ -236,7 +236,7 @@ static void assert_alike(struct path_at hidden, struct path_at missing)
 	}
 }
 
-static void hidden_entries_look_missing(void **state ATTR_UNUSED)
+static void hidden_entries_look_missing(void **)
 {
 	static const char *const hidden[] = { "/m/secret", "/m/a-secret",
 					      "/m/secret/file-secret" };
@@ -264,7 +264,7 @@ static void hidden_entries_look_missing(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats() + n_lists(), requests);
 }
 
-static void a_file_is_no_way_to_a_scope(void **state ATTR_UNUSED)
+static void a_file_is_no_way_to_a_scope(void **)
 {
 	struct actor *below = scoped("/m/a-secret/x", NULL);
 
@@ -275,7 +275,7 @@ static void a_file_is_no_way_to_a_scope(void **state ATTR_UNUSED)
 	assert_int_equal(CALL(below, getattr, id_of("/m/a-secret")), -ESTALE);
 }
 
-static void changes_work_below_the_root_only(void **state ATTR_UNUSED)
+static void changes_work_below_the_root_only(void **)
 {
 	struct actor *fresh = scoped("/m/new", NULL);
 
@@ -305,7 +305,7 @@ static void changes_work_below_the_root_only(void **state ATTR_UNUSED)
 	assert_false(last.reply.plan_write.attr.flags & ATTR_WRITABLE);
 }
 
-static void symbolic_links_are_not_followed(void **state ATTR_UNUSED)
+static void symbolic_links_are_not_followed(void **)
 {
 	add_teams();
 	assert_ok(CALL(team, create, ORIGIN_NEXT, at("/m/a/l"), S_IFLNK,
@@ -315,7 +315,7 @@ static void symbolic_links_are_not_followed(void **state ATTR_UNUSED)
 	assert_int_equal(CALL(team, list, .path = bytes("/m/a/l")), -ENOTDIR);
 }
 
-static void a_hard_link_shows_only_its_own_name(void **state ATTR_UNUSED)
+static void a_hard_link_shows_only_its_own_name(void **)
 {
 	uint64_t id;
 
@@ -336,7 +336,7 @@ static void a_hard_link_shows_only_its_own_name(void **state ATTR_UNUSED)
 }
 
 /* The file's id passes to its other name when the first one is removed. */
-static void a_queued_removal_does_not_follow_the_id(void **state ATTR_UNUSED)
+static void a_queued_removal_does_not_follow_the_id(void **)
 {
 	static struct answer first;
 	uint64_t id;
@@ -352,7 +352,7 @@ static void a_queued_removal_does_not_follow_the_id(void **state ATTR_UNUSED)
 	assert_int_equal(id_of("/m/secret/link"), id);
 }
 
-static void origins_are_private(void **state ATTR_UNUSED)
+static void origins_are_private(void **)
 {
 	struct actor *other = scoped("/m/secret", NULL);
 	const struct origin origin = { 5, 1 };
@@ -377,7 +377,7 @@ static void origins_are_private(void **state ATTR_UNUSED)
 	assert_int_equal(last.reply.create.plan.ticket, 0);
 }
 
-static void only_own_mounts_are_listed(void **state ATTR_UNUSED)
+static void only_own_mounts_are_listed(void **)
 {
 	struct fake_ufs *other = fake_ufs_new("fake://secret", 2);
 	struct actor *inner = scoped("/m/secret/in", NULL);
@@ -395,7 +395,7 @@ static void only_own_mounts_are_listed(void **state ATTR_UNUSED)
 	fake_ufs_free(other);
 }
 
-static void replies_carry_tickets_but_no_draft(void **state ATTR_UNUSED)
+static void replies_carry_tickets_but_no_draft(void **)
 {
 	static const uint32_t worker = 5;
 	uint64_t ino, id;
@@ -443,7 +443,7 @@ static int commit_spill(const char *path, uint64_t dir)
 		    .spilled = { bytes(path), dir, bytes("1") });
 }
 
-static void a_spill_comes_from_the_scope(void **state ATTR_UNUSED)
+static void a_spill_comes_from_the_scope(void **)
 {
 	add_teams();
 	assert_int_equal(commit_spill("secret/" SPILL, 0), -EINVAL);
@@ -453,7 +453,7 @@ static void a_spill_comes_from_the_scope(void **state ATTR_UNUSED)
 	assert_ok(commit_spill(SPILL, id_of("/m")));
 }
 
-static void old_versions_keep_their_tickets(void **state ATTR_UNUSED)
+static void old_versions_keep_their_tickets(void **)
 {
 	struct actor *other = scoped("/secret", NULL),
 		     *outside = scoped("/c", NULL);
@@ -478,7 +478,7 @@ static void old_versions_keep_their_tickets(void **state ATTR_UNUSED)
 	assert_int_equal(ticket_as(other, TICKET_READ, stored), -ESTALE);
 }
 
-static void jobs_belong_to_their_owner(void **state ATTR_UNUSED)
+static void jobs_belong_to_their_owner(void **)
 {
 	struct actor *other = scoped("/m/secret", NULL);
 	const schema_bytes paths[] = { bytes("/m/a/own"),
@@ -522,7 +522,7 @@ static void jobs_belong_to_their_owner(void **state ATTR_UNUSED)
 	namespace_check(master_namespace(f.master.master));
 }
 
-static void a_read_only_path_gives_no_write_ticket(void **state ATTR_UNUSED)
+static void a_read_only_path_gives_no_write_ticket(void **)
 {
 	struct actor *a = scoped("/m", "/m/out");
 	const uint64_t file = make("/m/f", S_IFREG | 0666, 0);

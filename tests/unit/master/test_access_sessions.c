@@ -58,7 +58,7 @@ static struct renew_reply hear_change(void)
 	return first;
 }
 
-static void other_scopes_are_neither_shown_nor_delayed(void **state ATTR_UNUSED)
+static void other_scopes_are_neither_shown_nor_delayed(void **)
 {
 	uint64_t began_ms;
 
@@ -81,7 +81,7 @@ static void other_scopes_are_neither_shown_nor_delayed(void **state ATTR_UNUSED)
 	assert_ok(call_wait(&change));
 }
 
-static void changes_in_a_removed_directory_arrive(void **state ATTR_UNUSED)
+static void changes_in_a_removed_directory_arrive(void **)
 {
 	static struct answer unlink;
 	uint64_t file;
@@ -102,8 +102,7 @@ static void changes_in_a_removed_directory_arrive(void **state ATTR_UNUSED)
 	assert_ok(call_wait(&change));
 }
 
-static void the_cache_is_reset_if_the_scope_loses_a_directory(
-	void **state ATTR_UNUSED)
+static void the_cache_is_reset_if_the_scope_loses_a_directory(void **)
 {
 	begin_session();
 	START(admin, &change, set_attr, ORIGIN_NEXT, at("/m/a"), GIVEN_MODE,
@@ -118,7 +117,7 @@ static void the_cache_is_reset_if_the_scope_loses_a_directory(
 	assert_true(hear_change().all);
 }
 
-static void nobody_can_acknowledge_for_another(void **state ATTR_UNUSED)
+static void nobody_can_acknowledge_for_another(void **)
 {
 	struct actor *other = scoped("/m/a", NULL);
 
@@ -131,8 +130,7 @@ static void nobody_can_acknowledge_for_another(void **state ATTR_UNUSED)
 	assert_int_equal(hear_change().changes.n, 1);
 }
 
-static void a_client_that_never_acknowledges_loses_its_session(
-	void **state ATTR_UNUSED)
+static void a_client_that_never_acknowledges_loses_its_session(void **)
 {
 	begin_session();
 	START(admin, &change, set_attr, ORIGIN_NEXT, at("/m/a/dir/f"),
@@ -151,7 +149,7 @@ static uint64_t lock_session(struct actor *a)
 	return last.reply.renew_locks.session;
 }
 
-static void locks_stay_in_their_scope(void **state ATTR_UNUSED)
+static void locks_stay_in_their_scope(void **)
 {
 	const struct range_lock own = { make("/m/a/f", S_IFREG, 0), 0, 9,
 					LOCK_EXCLUSIVE };
@@ -190,11 +188,8 @@ static int exact_setup(void **state)
 }
 
 /* These come last, because `exact` stays set. */
-#define TEST_EXACT(fn)                                                      \
-	{                                                                   \
-#fn "_with_exact_leases", fn, exact_setup, access_teardown, \
-			NULL                                                \
-	}
+#define TEST_EXACT(fn) \
+	{ #fn "_with_exact_leases", fn, exact_setup, access_teardown, NULL }
 
 TEST_MAIN(TEST_ACCESS(other_scopes_are_neither_shown_nor_delayed),
 	  TEST_ACCESS(changes_in_a_removed_directory_arrive),

@@ -9,7 +9,7 @@
 static struct activity history;
 static struct activity_point points[ACTIVITY_POINTS];
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	activity_close(&history);
 	history = (struct activity){ 0 };

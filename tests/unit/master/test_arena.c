@@ -19,7 +19,7 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .loop = sim_new() };
 	assert_int_equal(workpool_new(&f.pool, "sim", 0), 0);
@@ -27,7 +27,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	workpool_close(f.pool);
 	arena_unmap(&f.a);
@@ -63,14 +63,14 @@ static void require_kernel(void)
 		skip(); /* older than Linux 5.14 */
 }
 
-static void nothing_is_had_ahead_unless_told(void **state ATTR_UNUSED)
+static void nothing_is_had_ahead_unless_told(void **)
 {
 	assert_int_equal(has_mib(), 0);
 	use(2 * MIB);
 	assert_int_equal(has_mib(), 2);
 }
 
-static void pages_are_there_before_they_are_used(void **state ATTR_UNUSED)
+static void pages_are_there_before_they_are_used(void **)
 {
 	require_kernel();
 	arena_populate(&f.a, f.pool, f.loop);
@@ -83,7 +83,7 @@ static void pages_are_there_before_they_are_used(void **state ATTR_UNUSED)
 	assert_int_equal(((char *)f.a.base)[20 * MIB], 0);
 }
 
-static void pages_end_with_the_arena(void **state ATTR_UNUSED)
+static void pages_end_with_the_arena(void **)
 {
 	require_kernel();
 	arena_populate(&f.a, f.pool, f.loop);

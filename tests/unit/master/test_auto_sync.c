@@ -35,7 +35,7 @@ static struct syncer *auto_sync(void)
 	return &term()->syncer;
 }
 
-static bool is_held(void *owner ATTR_UNUSED, uint64_t dir)
+static bool is_held(void *, uint64_t dir)
 {
 	return map_get(&client.held, dir) != NULL;
 }
@@ -52,7 +52,7 @@ static bool is_shared(void *owner, uint64_t dir)
 	return client.has_share && is_held(owner, dir);
 }
 
-static void end_share(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static void end_share(void *, uint64_t)
 {
 	client.has_share = false;
 }
@@ -182,7 +182,7 @@ static uint64_t length_of(const char *path)
 	return f.length;
 }
 
-static void used_directories_are_refreshed(void **state ATTR_UNUSED)
+static void used_directories_are_refreshed(void **)
 {
 	use_tree(10, 3);
 	assert_int_equal(run(45000), 0);
@@ -194,14 +194,14 @@ static void used_directories_are_refreshed(void **state ATTR_UNUSED)
 }
 
 /* As in ImageNet, a class takes two requests. */
-static void a_data_set_stays_within_the_budget(void **state ATTR_UNUSED)
+static void a_data_set_stays_within_the_budget(void **)
 {
 	use_tree(60, 1100);
 	assert_in_range(run(2 * MINUTE), 100, 60 + 70);
 	assert_in_range(run(2 * MINUTE), 110, 124);
 }
 
-static void small_directories_go_first(void **state ATTR_UNUSED)
+static void small_directories_go_first(void **)
 {
 	put_dirs("small", 5, 3);
 	use_tree(300, 20);
@@ -213,7 +213,7 @@ static void small_directories_go_first(void **state ATTR_UNUSED)
 	}
 }
 
-static void large_directories_get_their_turn(void **state ATTR_UNUSED)
+static void large_directories_get_their_turn(void **)
 {
 	put_dirs("large", 1, 3000);
 	use_tree(100, 1);
@@ -223,7 +223,7 @@ static void large_directories_get_their_turn(void **state ATTR_UNUSED)
 	assert_int_equal(known("/data/large000/00000").length, 2);
 }
 
-static void beyond_the_budget_nothing_waits(void **state ATTR_UNUSED)
+static void beyond_the_budget_nothing_waits(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 900, .max_ms = 900 };
 	uint64_t began_ms;
@@ -251,7 +251,7 @@ static void beyond_the_budget_nothing_waits(void **state ATTR_UNUSED)
 /* The client has returned each lease by the time that it is recalled.  Pauses
  * shorter and longer than the interval let the first directories of each pass
  * take the budget. */
-static void repeated_passes_reach_every_directory(void **state ATTR_UNUSED)
+static void repeated_passes_reach_every_directory(void **)
 {
 	enum { DIRS = 200 };
 	char path[32];
@@ -281,7 +281,7 @@ static void repeated_passes_reach_every_directory(void **state ATTR_UNUSED)
 	}
 }
 
-static void an_idle_mount_sends_nothing(void **state ATTR_UNUSED)
+static void an_idle_mount_sends_nothing(void **)
 {
 	use_tree(300, 1);
 	client.is_idle = true;
@@ -297,7 +297,7 @@ static void an_idle_mount_sends_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void an_open_file_is_no_use(void **state ATTR_UNUSED)
+static void an_open_file_is_no_use(void **)
 {
 	use_tree(2, 1);
 	client.is_idle = client.has_open_files = true;
@@ -309,7 +309,7 @@ static void an_open_file_is_no_use(void **state ATTR_UNUSED)
 	assert_false(syncer_has_parked(auto_sync(), &client.kept));
 }
 
-static void open_files_of_another_mount_wake_nothing(void **state ATTR_UNUSED)
+static void open_files_of_another_mount_wake_nothing(void **)
 {
 	struct sync_kept other = { 0 };
 
@@ -326,7 +326,7 @@ static void open_files_of_another_mount_wake_nothing(void **state ATTR_UNUSED)
 	assert_true(syncer_has_parked(auto_sync(), &client.kept));
 }
 
-static void a_share_ends_only_when_it_is_idle(void **state ATTR_UNUSED)
+static void a_share_ends_only_when_it_is_idle(void **)
 {
 	use_tree(3, 1);
 	client.has_share = true;
@@ -338,7 +338,7 @@ static void a_share_ends_only_when_it_is_idle(void **state ATTR_UNUSED)
 	assert_int_equal(run(5 * MINUTE), 0);
 }
 
-static void names_without_a_listing_are_looked_up(void **state ATTR_UNUSED)
+static void names_without_a_listing_are_looked_up(void **)
 {
 	put_dirs("c", 1, 3000);
 	assert_int_equal(mount("/data"), 0);
@@ -362,7 +362,7 @@ static void know_a_part(void)
 	assert_int_equal(known("/data/c000").complete_ms, 0);
 }
 
-static void a_use_checks_its_name_in_a_huge_directory(void **state ATTR_UNUSED)
+static void a_use_checks_its_name_in_a_huge_directory(void **)
 {
 	know_a_part();
 	hold("/data/c000");
@@ -372,7 +372,7 @@ static void a_use_checks_its_name_in_a_huge_directory(void **state ATTR_UNUSED)
 	assert_in_range(late_s(), 3 * 60, 5 * 60);
 }
 
-static void a_new_leader_trusts_no_old_lookup(void **state ATTR_UNUSED)
+static void a_new_leader_trusts_no_old_lookup(void **)
 {
 	put_dirs("c", 1, 3000);
 	assert_int_equal(mount("/data"), 0);
@@ -386,7 +386,7 @@ static void a_new_leader_trusts_no_old_lookup(void **state ATTR_UNUSED)
 }
 
 /* Each name of such a listing takes a request. */
-static void listings_with_heads_cost_more(void **state ATTR_UNUSED)
+static void listings_with_heads_cost_more(void **)
 {
 	const struct mount_view web = { .uri = str("https://host/data") };
 	struct sync_budget b;
@@ -396,7 +396,7 @@ static void listings_with_heads_cost_more(void **state ATTR_UNUSED)
 	assert_false(sync_budget_lasts(&b, sync_budget_listing(&b, 60)));
 }
 
-static void a_past_outage_does_not_outlast_a_pause(void **state ATTR_UNUSED)
+static void a_past_outage_does_not_outlast_a_pause(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
 	const struct fake_ufs_faults failing = { .fail_per_million = 1000000 };
@@ -413,7 +413,7 @@ static void a_past_outage_does_not_outlast_a_pause(void **state ATTR_UNUSED)
 }
 
 /* The budget does not limit the checks of a backup's names. */
-static void restored_names_wait_beyond_the_budget(void **state ATTR_UNUSED)
+static void restored_names_wait_beyond_the_budget(void **)
 {
 	struct namespace *ns = journal_namespace(term()->o.journal);
 	uint64_t dir;
@@ -430,8 +430,7 @@ static void restored_names_wait_beyond_the_budget(void **state ATTR_UNUSED)
 	assert_false(restored_has(ns, dir));
 }
 
-static void directories_need_no_lookup_until_they_are_gone(
-	void **state ATTR_UNUSED)
+static void directories_need_no_lookup_until_they_are_gone(void **)
 {
 	struct inode_view v;
 
@@ -448,7 +447,7 @@ static void directories_need_no_lookup_until_they_are_gone(
 		0);
 }
 
-static void only_one_use_waits_for_a_silent_storage(void **state ATTR_UNUSED)
+static void only_one_use_waits_for_a_silent_storage(void **)
 {
 	uint64_t began_ms;
 
@@ -475,7 +474,7 @@ static bool is_auto(const char *path, const char *interval)
 		.sync_is_auto;
 }
 
-static void a_mount_keeps_its_default(void **state ATTR_UNUSED)
+static void a_mount_keeps_its_default(void **)
 {
 	term()->o.syncs_new_mounts = false;
 	assert_false(is_auto("/old", ""));
@@ -489,7 +488,7 @@ static void a_mount_keeps_its_default(void **state ATTR_UNUSED)
 	assert_false(is_auto("/new", "1m"));
 }
 
-static void an_unmount_ends_the_refreshes(void **state ATTR_UNUSED)
+static void an_unmount_ends_the_refreshes(void **)
 {
 	use_tree(100, 1);
 	run(MINUTE);
@@ -499,7 +498,7 @@ static void an_unmount_ends_the_refreshes(void **state ATTR_UNUSED)
 }
 
 /* 100 stat calls a second, and a directory that takes more than a burst. */
-static void a_huge_directory_is_saved_for(void **state ATTR_UNUSED)
+static void a_huge_directory_is_saved_for(void **)
 {
 	struct sync_budget b;
 	int64_t cost;

@@ -11,7 +11,7 @@
 #include "master/persist/state.h"
 
 static void note_visit(void *missed, const struct backlog_view *b,
-		       const struct inode_view *v ATTR_UNUSED)
+		       const struct inode_view *)
 {
 	if (*(uint64_t *)missed == b->ino)
 		*(uint64_t *)missed = 0;
@@ -19,7 +19,7 @@ static void note_visit(void *missed, const struct backlog_view *b,
 
 /* An entry is also queued like this when its upload is abandoned, or when it
  * has changed since its upload was scheduled. */
-static void a_walk_finds_entries_queued_meanwhile(void **state ATTR_UNUSED)
+static void a_walk_finds_entries_queued_meanwhile(void **)
 {
 	const struct namespace *ns = master_namespace(f.master.master);
 	struct backlog_walk walk = { 0 };

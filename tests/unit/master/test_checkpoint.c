@@ -27,7 +27,7 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	assert_int_equal(checkpoints_open(&f.c, f.dir, &f.err), 0);
@@ -35,7 +35,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	arena_unmap(&f.arena);
 	checkpoints_close(f.c);
@@ -74,7 +74,7 @@ static int files_like(const char *part)
 	return n;
 }
 
-static void an_image_comes_back(void **state ATTR_UNUSED)
+static void an_image_comes_back(void **)
 {
 	assert_int_equal(take(7, "the tree", 8), 0);
 	assert_int_equal(load(7), 8);
@@ -94,7 +94,7 @@ static void fill(unsigned char *image, size_t len)
 	}
 }
 
-static void whatever_is_in_it_comes_back(void **state ATTR_UNUSED)
+static void whatever_is_in_it_comes_back(void **)
 {
 	static const size_t lens[] = { 1,      13,     262143, 262144,
 				       262145, 300001, 2000003 };
@@ -137,7 +137,7 @@ static void put_old_checkpoint(int fd, uint64_t index, const char *image,
 	}
 }
 
-static void one_of_the_release_before_is_read(void **state ATTR_UNUSED)
+static void one_of_the_release_before_is_read(void **)
 {
 	char *path = mem_printf("%s/ckpt-%020d", f.dir, 7);
 	unsigned char *image = malloc(600000);
@@ -155,7 +155,7 @@ static void one_of_the_release_before_is_read(void **state ATTR_UNUSED)
 	free(path);
 }
 
-static void the_image_is_that_of_the_beginning(void **state ATTR_UNUSED)
+static void the_image_is_that_of_the_beginning(void **)
 {
 	char *image = f.arena.base;
 
@@ -171,8 +171,7 @@ static void the_image_is_that_of_the_beginning(void **state ATTR_UNUSED)
 }
 
 /* It was another master's, and its log never came. */
-static void one_with_a_higher_index_is_not_kept_instead(
-	void **state ATTR_UNUSED)
+static void one_with_a_higher_index_is_not_kept_instead(void **)
 {
 	assert_int_equal(take(50, "x", 1), 0);
 	assert_int_equal(take(60, "x", 1), 0);
@@ -182,7 +181,7 @@ static void one_with_a_higher_index_is_not_kept_instead(
 	assert_int_equal(files_like("ckpt-"), 1);
 }
 
-static void the_two_newest_are_kept(void **state ATTR_UNUSED)
+static void the_two_newest_are_kept(void **)
 {
 	uint64_t i;
 
@@ -195,7 +194,7 @@ static void the_two_newest_are_kept(void **state ATTR_UNUSED)
 	assert_int_equal(load(10), -ENOENT);
 }
 
-static void damage_is_seen(void **state ATTR_UNUSED)
+static void damage_is_seen(void **)
 {
 	char *path;
 	int fd;
@@ -216,7 +215,7 @@ static void damage_is_seen(void **state ATTR_UNUSED)
 
 /* Several threads read it, and what is wrong with a piece may show in the next
  * one's head, too. */
-static void of_much_damage_the_first_is_named(void **state ATTR_UNUSED)
+static void of_much_damage_the_first_is_named(void **)
 {
 	static const uint32_t wrong = 1000;
 	const size_t piece = 262144, len = 40 * piece;
@@ -248,7 +247,7 @@ static void of_much_damage_the_first_is_named(void **state ATTR_UNUSED)
 	free(path);
 }
 
-static void a_cancelled_one_leaves_nothing(void **state ATTR_UNUSED)
+static void a_cancelled_one_leaves_nothing(void **)
 {
 	memset(f.arena.base, 'a', LARGE);
 	assert_int_equal(f.c->ops->begin(f.c, 1, f.arena.base, LARGE, &f.err),
@@ -281,8 +280,7 @@ static size_t read_pieces(uint64_t index, char *to)
 	return at;
 }
 
-static void one_of_another_master_is_kept_if_it_is_whole(
-	void **state ATTR_UNUSED)
+static void one_of_another_master_is_kept_if_it_is_whole(void **)
 {
 	char bytes[200], *path = mem_printf("%s/ckpt-%020d", f.dir, 7);
 	size_t len;
@@ -305,7 +303,7 @@ static void one_of_another_master_is_kept_if_it_is_whole(
 	free(path);
 }
 
-static void one_of_a_newer_release_is_refused(void **state ATTR_UNUSED)
+static void one_of_a_newer_release_is_refused(void **)
 {
 	char *path = mem_printf("%s/ckpt-%020d", f.dir, 7), *bytes;
 	struct checkpoints *other;
@@ -332,7 +330,7 @@ static void one_of_a_newer_release_is_refused(void **state ATTR_UNUSED)
 }
 
 /* Its master fell, and the next one sends its own, or the log. */
-static void what_came_of_one_in_vain_does_not_stay(void **state ATTR_UNUSED)
+static void what_came_of_one_in_vain_does_not_stay(void **)
 {
 	assert_int_equal(put(7, 0, "some", 4), 0);
 	assert_int_equal(put(9, 0, "some", 4), 0);
@@ -342,7 +340,7 @@ static void what_came_of_one_in_vain_does_not_stay(void **state ATTR_UNUSED)
 	assert_int_equal(files_like("ckpt-"), 1);
 }
 
-static void one_for_which_there_is_no_room_takes_none(void **state ATTR_UNUSED)
+static void one_for_which_there_is_no_room_takes_none(void **)
 {
 	struct rlimit before, small;
 	int rv;
@@ -392,7 +390,7 @@ static int descriptors(pid_t pid)
 	return n;
 }
 
-static void the_child_keeps_nothing_open_but_its_file(void **state ATTR_UNUSED)
+static void the_child_keeps_nothing_open_but_its_file(void **)
 {
 	int tries, n = 0, least = 1000;
 	pid_t child;
@@ -434,7 +432,7 @@ static void checkpoint_for_ever(int said)
 	}
 }
 
-static void a_killed_master_takes_its_checkpoint_along(void **state ATTR_UNUSED)
+static void a_killed_master_takes_its_checkpoint_along(void **)
 {
 	struct checkpoints *again;
 	uint64_t index = 0;

@@ -34,7 +34,7 @@ static void plant_difference(unsigned i)
 	assert_int_equal(res.code, 0);
 }
 
-static void equal_trees_raise_no_alarm(void **state ATTR_UNUSED)
+static void equal_trees_raise_no_alarm(void **)
 {
 	uint64_t before;
 
@@ -50,7 +50,7 @@ static void equal_trees_raise_no_alarm(void **state ATTR_UNUSED)
 	assert_int_equal(count_diverged(), 0);
 }
 
-static void a_diverged_follower_is_reported(void **state ATTR_UNUSED)
+static void a_diverged_follower_is_reported(void **)
 {
 	char texts[MASTERS][QUORUM_WARNING];
 	struct master *m = master(leader());
@@ -63,14 +63,14 @@ static void a_diverged_follower_is_reported(void **state ATTR_UNUSED)
 	assert_non_null(strstr(texts[0], sim_address(3)));
 }
 
-static void a_diverged_leader_is_reported(void **state ATTR_UNUSED)
+static void a_diverged_leader_is_reported(void **)
 {
 	plant_difference(leader());
 	assert_int_equal(count_diverged(), 1);
 	assert_int_equal(master(leader())->compare.diverged[0], leader() + 1);
 }
 
-static void namespaces_are_compared_periodically(void **state ATTR_UNUSED)
+static void namespaces_are_compared_periodically(void **)
 {
 	struct compare *c = &master(leader())->compare;
 

@@ -77,7 +77,7 @@ static void release(struct fake_worker *w)
 		rpc_fail(w->held[--w->n_held], -ECANCELED, "too late");
 }
 
-static void workers_copy_each_file_by_one_call(void **state ATTR_UNUSED)
+static void workers_copy_each_file_by_one_call(void **)
 {
 	worker_register(0);
 	worker_register(1);
@@ -128,7 +128,7 @@ static unsigned files_in_flight(const char *to)
 	return n;
 }
 
-static void copies_have_limits_per_worker_and_storage(void **state ATTR_UNUSED)
+static void copies_have_limits_per_worker_and_storage(void **)
 {
 	worker_register(0);
 	assert_int_equal(files_in_flight("/one"), JOBS_PER_WORKER);
@@ -140,7 +140,7 @@ static void copies_have_limits_per_worker_and_storage(void **state ATTR_UNUSED)
 	assert_int_equal(files_in_flight("/single"), 1);
 }
 
-static void a_copy_into_itself_is_rejected(void **state ATTR_UNUSED)
+static void a_copy_into_itself_is_rejected(void **)
 {
 	assert_int_equal(try_copy(COPY_JOB, "/data", "/data/x", "keep"),
 			 -EINVAL);
@@ -151,8 +151,7 @@ static void a_copy_into_itself_is_rejected(void **state ATTR_UNUSED)
 	assert_int_equal(try_copy(COPY_JOB, "/data", "x", "keep"), -EINVAL);
 }
 
-static void an_existing_file_is_replaced_only_on_request(
-	void **state ATTR_UNUSED)
+static void an_existing_file_is_replaced_only_on_request(void **)
 {
 	uint64_t first;
 
@@ -172,8 +171,7 @@ static void an_existing_file_is_replaced_only_on_request(
 	assert_int_equal(entries("/"), 2);
 }
 
-static void another_worker_is_asked_after_one_has_failed(
-	void **state ATTR_UNUSED)
+static void another_worker_is_asked_after_one_has_failed(void **)
 {
 	worker_register(0);
 	worker_register(1);
@@ -184,7 +182,7 @@ static void another_worker_is_asked_after_one_has_failed(
 }
 
 /* `stop --persist` has reported to the worker that nothing is left on it. */
-static void no_copy_is_committed_to_a_fenced_worker(void **state ATTR_UNUSED)
+static void no_copy_is_committed_to_a_fenced_worker(void **)
 {
 	struct workers *workers;
 
@@ -203,7 +201,7 @@ static void no_copy_is_committed_to_a_fenced_worker(void **state ATTR_UNUSED)
 	assert_int_equal(workers_get(workers, f.workers[1].id)->commits, 0);
 }
 
-static void a_source_is_kept_if_its_copy_fails(void **state ATTR_UNUSED)
+static void a_source_is_kept_if_its_copy_fails(void **)
 {
 	worker_register(0);
 	wait_for(copy(COPY_JOB, "/data/1", "/from"));
@@ -229,8 +227,7 @@ static int rename_to(const char *from, const char *to)
 }
 
 /* Each round renames the file one journal write later than the previous one. */
-static void a_file_that_is_taken_out_of_a_move_is_not_removed(
-	void **state ATTR_UNUSED)
+static void a_file_that_is_taken_out_of_a_move_is_not_removed(void **)
 {
 	const unsigned write_ms = 10;
 	char from[16], to[16], file[24], kept[16];
@@ -257,7 +254,7 @@ static void a_file_that_is_taken_out_of_a_move_is_not_removed(
 	assert_true(round > 3);
 }
 
-static void a_draft_that_takes_long_is_kept_open(void **state ATTR_UNUSED)
+static void a_draft_that_takes_long_is_kept_open(void **)
 {
 	int i;
 
@@ -312,12 +309,12 @@ static void move_with_ends(void (*end)(struct sim_master *s))
 	assert_true(round > 6);
 }
 
-static void a_move_resumes_after_any_crash(void **state ATTR_UNUSED)
+static void a_move_resumes_after_any_crash(void **)
 {
 	move_with_ends(sim_master_crash);
 }
 
-static void a_move_resumes_after_any_stop(void **state ATTR_UNUSED)
+static void a_move_resumes_after_any_stop(void **)
 {
 	move_with_ends(sim_master_stop);
 }

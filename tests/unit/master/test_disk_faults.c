@@ -64,7 +64,7 @@ static void run_child(void (*scenario)(void))
 	assert_int_equal(WEXITSTATUS(status), 0);
 }
 
-static void on_timer(struct timer *t ATTR_UNUSED)
+static void on_timer(struct timer *)
 {
 	loop_uv_stop(f.j.loop);
 }
@@ -149,8 +149,7 @@ static void log_read_only(void)
 	log_fails(EROFS, "Read-only file system");
 }
 
-static void a_log_that_cannot_be_written_stops_it_with_one_sentence(
-	void **state ATTR_UNUSED)
+static void a_log_that_cannot_be_written_stops_it_with_one_sentence(void **)
 {
 	run_child(log_eio);
 	run_child(log_full);
@@ -190,8 +189,7 @@ static void no_directory_sync(void)
 	no_more_segments(FAULT_SYNC_DIR, EIO);
 }
 
-static void a_full_disk_refuses_commands_until_there_is_room(
-	void **state ATTR_UNUSED)
+static void a_full_disk_refuses_commands_until_there_is_room(void **)
 {
 	run_child(disk_full);
 	run_child(no_directory_sync);
@@ -254,8 +252,7 @@ static void checkpoint_sync_dir(void)
 	checkpoint_fails(FAULT_SYNC_DIR, EIO, "");
 }
 
-static void a_checkpoint_that_fails_is_tried_again_and_commands_go_on(
-	void **state ATTR_UNUSED)
+static void a_checkpoint_that_fails_is_tried_again_and_commands_go_on(void **)
 {
 	run_child(checkpoint_full);
 	if (!is_thorough())
@@ -284,7 +281,7 @@ static void marker_fails(void)
 	check_all();
 }
 
-static void a_snapshot_that_fails_stops_nothing(void **state ATTR_UNUSED)
+static void a_snapshot_that_fails_stops_nothing(void **)
 {
 	run_child(marker_fails);
 }
@@ -323,8 +320,7 @@ static void start_read_only(void)
 	start_fails(FAULT_CHANGES, EROFS, "read-only file system");
 }
 
-static void a_start_on_a_disk_that_fails_is_refused_with_one_sentence(
-	void **state ATTR_UNUSED)
+static void a_start_on_a_disk_that_fails_is_refused_with_one_sentence(void **)
 {
 	run_child(start_unreadable);
 	run_child(start_full);

@@ -7,14 +7,14 @@
 
 static char *line;
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	free(line);
 	line = NULL;
 	return 0;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	return 0;
 }
@@ -24,7 +24,7 @@ static schema_str str(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
-static void a_record_is_a_line_of_json(void **state ATTR_UNUSED)
+static void a_record_is_a_line_of_json(void **)
 {
 	struct journal_record r = { .type = JOURNAL_unmount };
 
@@ -36,7 +36,7 @@ static void a_record_is_a_line_of_json(void **state ATTR_UNUSED)
 				  "\"path\":\"/a\\\"b\",\"force\":false}");
 }
 
-static void large_numbers_are_text(void **state ATTR_UNUSED)
+static void large_numbers_are_text(void **)
 {
 	struct journal_record r = { .type = JOURNAL_unmount };
 
@@ -47,7 +47,7 @@ static void large_numbers_are_text(void **state ATTR_UNUSED)
 				     "\"sequence\":5"));
 }
 
-static void names_that_are_no_text_are_hexadecimal(void **state ATTR_UNUSED)
+static void names_that_are_no_text_are_hexadecimal(void **)
 {
 	const schema_bytes name = { "\xff\x01", 2 };
 	struct journal_record r = { .type = JOURNAL_forget };
@@ -58,7 +58,7 @@ static void names_that_are_no_text_are_hexadecimal(void **state ATTR_UNUSED)
 	assert_non_null(strstr(line, "[\"ff01\"]"));
 }
 
-static void secrets_are_not_shown(void **state ATTR_UNUSED)
+static void secrets_are_not_shown(void **)
 {
 	const struct mount_option options[] = {
 		{ str("aws.secretKey"), str("hunter2"), { 0 } },
@@ -76,7 +76,7 @@ static void secrets_are_not_shown(void **state ATTR_UNUSED)
 	assert_non_null(strstr(line, "\"s3.region\":\"eu\""));
 }
 
-static void a_tokens_secret_is_not_shown(void **state ATTR_UNUSED)
+static void a_tokens_secret_is_not_shown(void **)
 {
 	const struct journal_record r = {
 		.type = JOURNAL_join_token,
@@ -89,7 +89,7 @@ static void a_tokens_secret_is_not_shown(void **state ATTR_UNUSED)
 	assert_non_null(strstr(line, "\"name\":\"team-a\""));
 }
 
-static void long_arrays_are_cut(void **state ATTR_UNUSED)
+static void long_arrays_are_cut(void **)
 {
 	struct found found[500] = { 0 };
 	struct journal_record r = { .type = JOURNAL_learn };

@@ -23,7 +23,7 @@ static enum persistence state_of(const struct written *w)
 	return stat_of(w->path).attr.persistence;
 }
 
-static void a_lost_worker_is_replaced(void **state ATTR_UNUSED)
+static void a_lost_worker_is_replaced(void **)
 {
 	cluster_begin(2, 32 * MIB);
 	const struct written w =
@@ -42,7 +42,7 @@ static void a_lost_worker_is_replaced(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 
-static void a_worker_restart_copies_nothing(void **state ATTR_UNUSED)
+static void a_worker_restart_copies_nothing(void **)
 {
 	cluster_begin(2, 32 * MIB);
 	const struct written w =
@@ -58,7 +58,7 @@ static void a_worker_restart_copies_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(staged_on(&w), w.on);
 }
 
-static void the_next_leader_restores_the_replicas(void **state ATTR_UNUSED)
+static void the_next_leader_restores_the_replicas(void **)
 {
 	struct written all[2500]; /* more than a slice */
 	char name[32];
@@ -81,7 +81,7 @@ static void the_next_leader_restores_the_replicas(void **state ATTR_UNUSED)
 		assert_int_equal(drafted_on(&all[i]), 0);
 }
 
-static void a_lost_file_recovers_with_its_draft(void **state ATTR_UNUSED)
+static void a_lost_file_recovers_with_its_draft(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	const struct written w =
@@ -110,7 +110,7 @@ static void a_lost_file_recovers_with_its_draft(void **state ATTR_UNUSED)
 	assert_true(bucket_has("a", &w));
 }
 
-static void a_wiped_worker_is_no_replica(void **state ATTR_UNUSED)
+static void a_wiped_worker_is_no_replica(void **)
 {
 	cluster_begin(3, 32 * MIB);
 	const struct written w =
@@ -127,8 +127,7 @@ static void a_wiped_worker_is_no_replica(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &w), 0);
 }
 
-static void a_wiped_worker_is_no_replica_of_a_late_commit(
-	void **state ATTR_UNUSED)
+static void a_wiped_worker_is_no_replica_of_a_late_commit(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	struct written w = draft_file("/data/a", SIZE, ON(1));
@@ -140,8 +139,7 @@ static void a_wiped_worker_is_no_replica_of_a_late_commit(
 	assert_int_equal(state_of(&w), LOST);
 }
 
-static int flip(const char *path, const struct stat *st, int type,
-		struct FTW *ftw ATTR_UNUSED)
+static int flip(const char *path, const struct stat *st, int type, struct FTW *)
 {
 	int fd;
 
@@ -153,7 +151,7 @@ static int flip(const char *path, const struct stat *st, int type,
 	return 0;
 }
 
-static void a_damaged_replica_is_repaired(void **state ATTR_UNUSED)
+static void a_damaged_replica_is_repaired(void **)
 {
 	cluster_begin(3, 32 * MIB);
 	const struct written w =
@@ -198,7 +196,7 @@ static bool is_drained(void)
 	return r.settled && !r.unpersisted_files && !r.open_drafts;
 }
 
-static void a_drain_moves_the_drafts(void **state ATTR_UNUSED)
+static void a_drain_moves_the_drafts(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	const struct written w =
@@ -211,7 +209,7 @@ static void a_drain_moves_the_drafts(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &w), 0);
 }
 
-static void a_drain_waits_for_open_drafts(void **state ATTR_UNUSED)
+static void a_drain_waits_for_open_drafts(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	struct written w = draft_file("/data/a", SIZE, ON(1));
@@ -229,7 +227,7 @@ static void a_drain_waits_for_open_drafts(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &w), 0);
 }
 
-static void a_drain_reports_drafts_that_it_cannot_move(void **state ATTR_UNUSED)
+static void a_drain_reports_drafts_that_it_cannot_move(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	const struct written w =
@@ -247,7 +245,7 @@ static void a_drain_reports_drafts_that_it_cannot_move(void **state ATTR_UNUSED)
 	assert_int_equal(staged_on(&w), ON(1) | ON(3));
 }
 
-static void a_drain_resumes_after_a_brief_recommission(void **state ATTR_UNUSED)
+static void a_drain_resumes_after_a_brief_recommission(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	decommission(1);
@@ -266,8 +264,7 @@ static void a_drain_resumes_after_a_brief_recommission(void **state ATTR_UNUSED)
 	assert_int_not_equal(drafted_on(&w) & ~ON(1), 0);
 }
 
-static void a_file_written_during_a_restart_gets_its_replica(
-	void **state ATTR_UNUSED)
+static void a_file_written_during_a_restart_gets_its_replica(void **)
 {
 	cluster_begin(2, 32 * MIB);
 	sim_worker_stop(&f.workers[3]);
@@ -285,7 +282,7 @@ static const struct durable *durable(void)
 	return &f.master.master->term->retention.durable;
 }
 
-static void a_loss_visits_only_that_workers_files(void **state ATTR_UNUSED)
+static void a_loss_visits_only_that_workers_files(void **)
 {
 	char name[32];
 
@@ -358,8 +355,7 @@ static bool is_forgotten(uint32_t worker)
 		       journal_namespace(f.master.master->journal), worker);
 }
 
-static void a_worker_is_forgotten_once_no_file_needs_it(
-	void **state ATTR_UNUSED)
+static void a_worker_is_forgotten_once_no_file_needs_it(void **)
 {
 	begin_forgetting();
 	write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
@@ -380,7 +376,7 @@ static void a_worker_is_forgotten_once_no_file_needs_it(
 	assert_within(1000, !is_forgotten(2));
 }
 
-static void a_leader_that_hears_no_worker_forgets_none(void **state ATTR_UNUSED)
+static void a_leader_that_hears_no_worker_forgets_none(void **)
 {
 	begin_forgetting();
 	for (unsigned i = 1; i <= N_WORKERS; i++)
@@ -392,7 +388,7 @@ static void a_leader_that_hears_no_worker_forgets_none(void **state ATTR_UNUSED)
 	assert_within(FORGET_MS, is_forgotten(2));
 }
 
-static void one_replica_suffices_on_the_last_host(void **state ATTR_UNUSED)
+static void one_replica_suffices_on_the_last_host(void **)
 {
 	cluster_begin(DURABLE_AUTO, 32 * MIB);
 	f.master.forget_workers_ms = FORGET_MS;
@@ -405,13 +401,12 @@ static void one_replica_suffices_on_the_last_host(void **state ATTR_UNUSED)
 	assert_within(2 * FORGET_MS, !durable_under_replicated(durable()));
 }
 
-static void on_hung_write(struct rpc_pending *p ATTR_UNUSED,
-			  int code ATTR_UNUSED, const void *reply ATTR_UNUSED)
+static void on_hung_write(struct rpc_pending *, int, const void *)
 {
 }
 
 /* Worker 2 queues the copy behind a write whose base never arrives. */
-static void a_repair_leaves_a_hung_target(void **state ATTR_UNUSED)
+static void a_repair_leaves_a_hung_target(void **)
 {
 	static struct rpc_pending pending = { .fd = -1 };
 
@@ -440,8 +435,7 @@ static void a_repair_leaves_a_hung_target(void **state ATTR_UNUSED)
 	assert_within(20000, staged_on(&w) == (ON(1) | ON(3)));
 }
 
-static void a_removed_file_that_a_marker_needs_is_repaired(
-	void **state ATTR_UNUSED)
+static void a_removed_file_that_a_marker_needs_is_repaired(void **)
 {
 	cluster_begin(DURABLE_AUTO, 32 * MIB);
 	struct written w = draft_file("/data/shard", 2 * MIB, ON(1) | ON(2));

@@ -19,7 +19,7 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	entry_init(&f.entry);
@@ -27,7 +27,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	entry_close(&f.entry);
 	msgpack_zone_destroy(&f.zone);
@@ -69,7 +69,7 @@ static void the_next_is_unmount(const char *path)
 	assert_memory_equal(f.record.unmount.path.ptr, path, strlen(path));
 }
 
-static void records_come_back_in_order(void **state ATTR_UNUSED)
+static void records_come_back_in_order(void **)
 {
 	add_unmount("/a");
 	add_unmount("/bcd");
@@ -83,7 +83,7 @@ static void records_come_back_in_order(void **state ATTR_UNUSED)
 	assert_int_equal(next(), 0);
 }
 
-static void the_bytes_on_disk_are_these(void **state ATTR_UNUSED)
+static void the_bytes_on_disk_are_these(void **)
 {
 	static const char golden[] =
 		"ACJ1\2\0\0\0\1\0\0\0\x0e\0\0\0"
@@ -99,7 +99,7 @@ static void the_bytes_on_disk_are_these(void **state ATTR_UNUSED)
 }
 
 /* Its record has no `force` yet. */
-static void the_bytes_of_the_release_are_read(void **state ATTR_UNUSED)
+static void the_bytes_of_the_release_are_read(void **)
 {
 	static const char released[] =
 		"ACJ1\2\0\0\0\1\0\0\0\x0d\0\0\0"
@@ -115,7 +115,7 @@ static void the_bytes_of_the_release_are_read(void **state ATTR_UNUSED)
 	assert_false(f.record.unmount.force);
 }
 
-static void a_newer_version_is_refused(void **state ATTR_UNUSED)
+static void a_newer_version_is_refused(void **)
 {
 	add_unmount("/a");
 	write_entry();
@@ -128,7 +128,7 @@ static void a_newer_version_is_refused(void **state ATTR_UNUSED)
 
 /* Release 0.4.0 names the version in its error.  It must still read the entries
  * of earlier steps. */
-static void a_step_to_a_new_format_is_the_version(void **state ATTR_UNUSED)
+static void a_step_to_a_new_format_is_the_version(void **)
 {
 	for (uint32_t format = FORMAT_0_3; format <= FORMAT_NEWEST; format++) {
 		const struct journal_record step = format_step_record(
@@ -144,7 +144,7 @@ static void a_step_to_a_new_format_is_the_version(void **state ATTR_UNUSED)
 	}
 }
 
-static void an_entry_cut_off_is_refused(void **state ATTR_UNUSED)
+static void an_entry_cut_off_is_refused(void **)
 {
 	size_t whole;
 
@@ -154,7 +154,7 @@ static void an_entry_cut_off_is_refused(void **state ATTR_UNUSED)
 		assert_int_equal(open_entry(), ERR_BAD_MESSAGE);
 }
 
-static void every_flipped_bit_is_seen(void **state ATTR_UNUSED)
+static void every_flipped_bit_is_seen(void **)
 {
 	size_t i;
 
@@ -173,7 +173,7 @@ static void every_flipped_bit_is_seen(void **state ATTR_UNUSED)
 	assert_int_equal(open_entry(), 0);
 }
 
-static void an_unknown_record_cannot_be_skipped(void **state ATTR_UNUSED)
+static void an_unknown_record_cannot_be_skipped(void **)
 {
 	add_unmount("/a");
 	assert_int_equal(f.entry.payload.data[5], JOURNAL_unmount);
@@ -185,7 +185,7 @@ static void an_unknown_record_cannot_be_skipped(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.err.msg, "a newer release"));
 }
 
-static void a_record_longer_than_its_entry_is_refused(void **state ATTR_UNUSED)
+static void a_record_longer_than_its_entry_is_refused(void **)
 {
 	add_unmount("/a");
 	f.entry.payload.data[0] = 0x7f;

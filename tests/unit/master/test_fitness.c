@@ -86,7 +86,7 @@ static void assert_complains(const char *words)
 	assert_non_null(strstr(text, words));
 }
 
-static void a_pausing_leader_hands_over(void **state ATTR_UNUSED)
+static void a_pausing_leader_hands_over(void **)
 {
 	begin();
 	is_denied[1] = true;
@@ -95,7 +95,7 @@ static void a_pausing_leader_hands_over(void **state ATTR_UNUSED)
 	assert_null(fitness_complaint(master(2)->fitness));
 }
 
-static void a_busy_leader_stays_and_asks_nobody(void **state ATTR_UNUSED)
+static void a_busy_leader_stays_and_asks_nobody(void **)
 {
 	begin();
 	stall(1, 60, true);
@@ -104,7 +104,7 @@ static void a_busy_leader_stays_and_asks_nobody(void **state ATTR_UNUSED)
 	assert_int_equal(opens[1] + opens[2], 0);
 }
 
-static void the_leader_stays_if_all_masters_pause(void **state ATTR_UNUSED)
+static void the_leader_stays_if_all_masters_pause(void **)
 {
 	begin();
 	stall(7, 60, false);
@@ -115,8 +115,7 @@ static void the_leader_stays_if_all_masters_pause(void **state ATTR_UNUSED)
 	assert_null(fitness_complaint(master(0)->fitness));
 }
 
-static void the_leader_stays_until_a_follower_can_use_the_storage(
-	void **state ATTR_UNUSED)
+static void the_leader_stays_until_a_follower_can_use_the_storage(void **)
 {
 	begin();
 	is_denied[1] = is_denied[2] = true;
@@ -129,7 +128,7 @@ static void the_leader_stays_until_a_follower_can_use_the_storage(
 	assert_int_equal(leader(), 2);
 }
 
-static void the_hold_outlasts_leaders_and_restarts(void **state ATTR_UNUSED)
+static void the_hold_outlasts_leaders_and_restarts(void **)
 {
 	unsigned third;
 
@@ -150,7 +149,7 @@ static void the_hold_outlasts_leaders_and_restarts(void **state ATTR_UNUSED)
 	assert_int_not_equal(wait_for_leader(), third);
 }
 
-static void a_successor_that_is_no_better_stops(void **state ATTR_UNUSED)
+static void a_successor_that_is_no_better_stops(void **)
 {
 	begin();
 	deny_leader();
@@ -162,8 +161,7 @@ static void a_successor_that_is_no_better_stops(void **state ATTR_UNUSED)
 	assert_complains("handovers have stopped");
 }
 
-static void an_idle_storage_that_fails_slowly_only_delays_the_handover(
-	void **state ATTR_UNUSED)
+static void an_idle_storage_that_fails_slowly_only_delays_the_handover(void **)
 {
 	begin();
 	fake_ufs_set(f.bucket,
@@ -178,7 +176,7 @@ static void an_idle_storage_that_fails_slowly_only_delays_the_handover(
 	sim_run(f.loop, 12000);
 }
 
-static void a_failed_handover_is_repeated(void **state ATTR_UNUSED)
+static void a_failed_handover_is_repeated(void **)
 {
 	begin();
 	deny_leader();
@@ -194,7 +192,7 @@ static void a_failed_handover_is_repeated(void **state ATTR_UNUSED)
 	assert_int_equal(leader(), 2);
 }
 
-static void masters_stop_during_a_survey(void **state ATTR_UNUSED)
+static void masters_stop_during_a_survey(void **)
 {
 	begin();
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = 2000,

@@ -28,8 +28,7 @@ static struct namespace *tree(void)
 	return journal_namespace(term()->o.journal);
 }
 
-static void on_any(struct rpc_pending *p, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -100,7 +99,7 @@ static int walk(int from, int to)
 	return 0;
 }
 
-static void the_least_recently_used_go_first(void **state ATTR_UNUSED)
+static void the_least_recently_used_go_first(void **)
 {
 	int dir = 0;
 
@@ -126,7 +125,7 @@ static void the_least_recently_used_go_first(void **state ATTR_UNUSED)
 	namespace_check(tree());
 }
 
-static void recursive_listings_obey_the_limit(void **state ATTR_UNUSED)
+static void recursive_listings_obey_the_limit(void **)
 {
 	enum { SMALL = 50, N = 1500 };
 
@@ -145,7 +144,7 @@ static void recursive_listings_obey_the_limit(void **state ATTR_UNUSED)
 	assert_in_range(n_lists(), N * SMALL / 1000, N * 2 / 3);
 }
 
-static void entries_in_use_stay(void **state ATTR_UNUSED)
+static void entries_in_use_stay(void **)
 {
 	uint64_t cached, open, dataset, seen;
 
@@ -171,8 +170,7 @@ static void entries_in_use_stay(void **state ATTR_UNUSED)
 	assert_int_equal(known_files(3), FILES);
 }
 
-static void a_listing_goes_on_after_its_entries_were_forgotten(
-	void **state ATTR_UNUSED)
+static void a_listing_goes_on_after_its_entries_were_forgotten(void **)
 {
 	struct list_request req = { .path = bytes("/m/00000"),
 				    .after_name = bytes("0009" END) };
@@ -225,14 +223,13 @@ static void fill_writable_mount(void)
 	run_until_forgetting();
 }
 
-static void a_name_that_is_being_forgotten_is_not_free(void **state ATTR_UNUSED)
+static void a_name_that_is_being_forgotten_is_not_free(void **)
 {
 	fill_writable_mount();
 	assert_int_equal(create_dir("/m/00000/0007" END), -EEXIST);
 }
 
-static void no_id_is_given_out_while_it_is_being_forgotten(
-	void **state ATTR_UNUSED)
+static void no_id_is_given_out_while_it_is_being_forgotten(void **)
 {
 	fill_writable_mount();
 	assert_int_equal(stat_path("/m/00000/0007" END, false), 0);
@@ -240,13 +237,12 @@ static void no_id_is_given_out_while_it_is_being_forgotten(
 	assert_int_equal(getattr(f.id), 0);
 }
 
-static void on_walk(struct tree_walk *w ATTR_UNUSED)
+static void on_walk(struct tree_walk *)
 {
 }
 
 /* A job can start while a record that does not know of it is in flight. */
-static void a_walk_misses_nothing_that_is_being_forgotten(
-	void **state ATTR_UNUSED)
+static void a_walk_misses_nothing_that_is_being_forgotten(void **)
 {
 	struct tree_walk w = { .go_on = on_walk };
 	struct inode_view v;
@@ -264,7 +260,7 @@ static void a_walk_misses_nothing_that_is_being_forgotten(
 	assert_int_equal(n, FILES);
 }
 
-static void directories_go_if_no_client_has_their_ids(void **state ATTR_UNUSED)
+static void directories_go_if_no_client_has_their_ids(void **)
 {
 	enum { TOPS = 70, EARLY = 0, OLD_CLIENT = 20, TRANSIENT };
 	uint64_t dir, used;
@@ -301,7 +297,7 @@ static void directories_go_if_no_client_has_their_ids(void **state ATTR_UNUSED)
 }
 
 /* The mount itself learns the first page of a bucket. */
-static void directories_go_from_the_root_of_a_bucket(void **state ATTR_UNUSED)
+static void directories_go_from_the_root_of_a_bucket(void **)
 {
 	put_tree(3, 1);
 	fake_ufs_set_distant(f.bucket);
@@ -402,7 +398,7 @@ static unsigned kept_dirs(void)
 	return kept;
 }
 
-static void visited_directories_go_unless_held(void **state ATTR_UNUSED)
+static void visited_directories_go_unless_held(void **)
 {
 	const schema_bytes path = bytes("/m/00001");
 
@@ -418,7 +414,7 @@ static void visited_directories_go_unless_held(void **state ATTR_UNUSED)
 	assert_int_equal(kept_dirs(), 0);
 }
 
-static void a_held_directory_costs_a_census_a_minute(void **state ATTR_UNUSED)
+static void a_held_directory_costs_a_census_a_minute(void **)
 {
 	unsigned searches = 0;
 
@@ -437,7 +433,7 @@ static void a_held_directory_costs_a_census_a_minute(void **state ATTR_UNUSED)
 }
 
 /* A mountpoint of release 0.4.0 never answers. */
-static void only_a_census_after_the_last_visit_counts(void **state ATTR_UNUSED)
+static void only_a_census_after_the_last_visit_counts(void **)
 {
 	visit_all(SESSION);
 	forget_all_that_may_go();
@@ -453,7 +449,7 @@ static void only_a_census_after_the_last_visit_counts(void **state ATTR_UNUSED)
 	assert_int_equal(kept_dirs(), 2);
 }
 
-static void a_census_waits_for_an_absent_mountpoint(void **state ATTR_UNUSED)
+static void a_census_waits_for_an_absent_mountpoint(void **)
 {
 	visit_all(SESSION);
 	forget_all_that_may_go();
@@ -474,18 +470,18 @@ static unsigned kept_after_leaving(bool unmounted)
 	return kept_dirs();
 }
 
-static void a_census_waits_for_a_handover(void **state ATTR_UNUSED)
+static void a_census_waits_for_a_handover(void **)
 {
 	assert_int_equal(kept_after_leaving(false), 1 | 2 | 4);
 }
 
-static void an_unmounted_host_holds_nothing(void **state ATTR_UNUSED)
+static void an_unmounted_host_holds_nothing(void **)
 {
 	assert_int_equal(kept_after_leaving(true), 0);
 }
 
 /* As one of release 0.1.0. */
-static void a_mountpoint_without_a_session_keeps_all(void **state ATTR_UNUSED)
+static void a_mountpoint_without_a_session_keeps_all(void **)
 {
 	visit_all(0);
 	forget_all_that_may_go();
@@ -493,7 +489,7 @@ static void a_mountpoint_without_a_session_keeps_all(void **state ATTR_UNUSED)
 	assert_int_equal(kept_dirs(), 1 | 2 | 4);
 }
 
-static void a_dataset_keeps_nothing_after_its_unmount(void **state ATTR_UNUSED)
+static void a_dataset_keeps_nothing_after_its_unmount(void **)
 {
 	uint64_t root;
 
@@ -509,7 +505,7 @@ static void a_dataset_keeps_nothing_after_its_unmount(void **state ATTR_UNUSED)
 	assert_int_equal(kept_dirs(), 0);
 }
 
-static void directories_of_an_earlier_leader_go_later(void **state ATTR_UNUSED)
+static void directories_of_an_earlier_leader_go_later(void **)
 {
 	visit_all(SESSION);
 	sim_run(f.loop, 2 * LEASE_MS);
@@ -524,7 +520,7 @@ static void directories_of_an_earlier_leader_go_later(void **state ATTR_UNUSED)
 
 /* ---- workers, jobs and upgrades ---- */
 
-static void on_recorded(struct journal_req *req ATTR_UNUSED,
+static void on_recorded(struct journal_req *,
 			const struct namespace_result *res)
 {
 	assert_int_equal(res->code, 0);
@@ -567,7 +563,7 @@ static void restart_without_a_worker(int known_dirs)
 	workers_get(&term()->workers, 2)->reporting = false;
 }
 
-static void what_an_absent_worker_may_cache_stays(void **state ATTR_UNUSED)
+static void what_an_absent_worker_may_cache_stays(void **)
 {
 	restart_without_a_worker(2);
 	assert_int_equal(walk(2, DIRS), 0);
@@ -576,8 +572,7 @@ static void what_an_absent_worker_may_cache_stays(void **state ATTR_UNUSED)
 	assert_int_equal(known_files(2), 0);
 }
 
-static void a_refusal_names_an_absent_worker_as_its_cause(
-	void **state ATTR_UNUSED)
+static void a_refusal_names_an_absent_worker_as_its_cause(void **)
 {
 	restart_without_a_worker(DIRS);
 	sim_run(f.loop, MEMORY_PATIENCE_MS);
@@ -591,7 +586,7 @@ static void a_refusal_names_an_absent_worker_as_its_cause(
 	assert_int_equal(create_dir("/new"), 0);
 }
 
-static void an_absent_worker_is_given_up_after_an_hour(void **state ATTR_UNUSED)
+static void an_absent_worker_is_given_up_after_an_hour(void **)
 {
 	restart_without_a_worker(DIRS);
 	f.master.master->reports.began_ms -= 3570000; /* 30 s are left */
@@ -602,7 +597,7 @@ static void an_absent_worker_is_given_up_after_an_hour(void **state ATTR_UNUSED)
 }
 
 /* As a new leader has the reports that it received as a follower. */
-static void the_report_of_an_absent_worker_counts(void **state ATTR_UNUSED)
+static void the_report_of_an_absent_worker_counts(void **)
 {
 	static uint64_t many[REPORT_MANY_FILES];
 	struct holds_request report = { .worker = 1,
@@ -627,7 +622,7 @@ static void the_report_of_an_absent_worker_counts(void **state ATTR_UNUSED)
 	assert_int_equal(known_files(0), 1);
 }
 
-static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
+static void nothing_goes_below_a_running_job(void **)
 {
 	put_tree(DIRS, FILES);
 	start_limited();
@@ -644,7 +639,7 @@ static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
 /* The cluster had entries before it got FORMAT_0_3. */
 static bool is_old_cluster;
 
-__typeof__(namespace_began_upgraded) __real_namespace_began_upgraded,
+typeof(namespace_began_upgraded) __real_namespace_began_upgraded,
 	__wrap_namespace_began_upgraded;
 
 bool __wrap_namespace_began_upgraded(const struct namespace *ns)
@@ -673,7 +668,7 @@ static void assert_nothing_is_refused(int dir, const char *name)
 	assert_int_equal(known_files(dir), FILES + 1);
 }
 
-static void an_old_cluster_keeps_its_higher_limit(void **state ATTR_UNUSED)
+static void an_old_cluster_keeps_its_higher_limit(void **)
 {
 	is_old_cluster = true;
 	put_tree(DIRS, FILES);
@@ -694,7 +689,7 @@ static void an_old_cluster_keeps_its_higher_limit(void **state ATTR_UNUSED)
 	is_old_cluster = false;
 }
 
-static void a_new_cluster_has_the_lower_limit(void **state ATTR_UNUSED)
+static void a_new_cluster_has_the_lower_limit(void **)
 {
 	put_tree(DIRS, FILES);
 	f.master.memory_ceiling = 4 * LIMIT;
@@ -716,7 +711,7 @@ static void start_for_job(uint64_t limit)
 	assert_int_equal(mount("/m"), 0);
 }
 
-static void a_jobs_budget_bounds_forgettable_names(void **state ATTR_UNUSED)
+static void a_jobs_budget_bounds_forgettable_names(void **)
 {
 	start_for_job(8 * LIMIT);
 	for (int dir = 0; dir < 2 * DIRS; dir++) {
@@ -726,7 +721,7 @@ static void a_jobs_budget_bounds_forgettable_names(void **state ATTR_UNUSED)
 	assert_int_equal(term()->loader.memory.target, 24 << 20);
 }
 
-static void needed_names_exceed_a_jobs_budget(void **state ATTR_UNUSED)
+static void needed_names_exceed_a_jobs_budget(void **)
 {
 	int dir = 0;
 
@@ -738,7 +733,7 @@ static void needed_names_exceed_a_jobs_budget(void **state ATTR_UNUSED)
 	assert_in_range(namespace_memory(tree()).live, 24 << 20, 28 << 20);
 }
 
-static void beyond_the_limit_reads_and_removals_go_on(void **state ATTR_UNUSED)
+static void beyond_the_limit_reads_and_removals_go_on(void **)
 {
 	put_tree(DIRS, FILES);
 	assert_int_equal(mount("/m"), 0);

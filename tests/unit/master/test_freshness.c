@@ -21,7 +21,7 @@ static int mount_synced(const char *interval)
 	return mount_with("/data", URI, &o, 1);
 }
 
-static void never_disables_revalidation(void **state ATTR_UNUSED)
+static void never_disables_revalidation(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 100);
 	assert_int_equal(mount_synced("never"), 0);
@@ -32,7 +32,7 @@ static void never_disables_revalidation(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 100);
 }
 
-static void zero_revalidates_on_every_use(void **state ATTR_UNUSED)
+static void zero_revalidates_on_every_use(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 100);
 	assert_int_equal(mount_synced("0"), 0);
@@ -53,7 +53,7 @@ static void zero_revalidates_on_every_use(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void the_interval_limits_the_age_of_a_listing(void **state ATTR_UNUSED)
+static void the_interval_limits_the_age_of_a_listing(void **)
 {
 	uint64_t lists, stats;
 
@@ -75,7 +75,7 @@ static void the_interval_limits_the_age_of_a_listing(void **state ATTR_UNUSED)
 }
 
 /* The directory has never been listed. */
-static void the_interval_limits_the_age_of_a_lookup(void **state ATTR_UNUSED)
+static void the_interval_limits_the_age_of_a_lookup(void **)
 {
 	uint64_t stats;
 
@@ -93,8 +93,7 @@ static void the_interval_limits_the_age_of_a_lookup(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats + 1);
 }
 
-static void stale_metadata_is_served_while_the_storage_is_unreachable(
-	void **state ATTR_UNUSED)
+static void stale_metadata_is_served_while_the_storage_is_unreachable(void **)
 {
 	uint64_t start;
 
@@ -117,7 +116,7 @@ static void stale_metadata_is_served_while_the_storage_is_unreachable(
 	assert_int_equal(f.length, 200);
 }
 
-static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
+static void an_invalid_option_gets_a_clear_message(void **)
 {
 	const struct mount_option other = {
 		.key = str("acached.sync.intervall"), .value = str("5m")
@@ -165,8 +164,7 @@ static bool is_cacheable(const char *path)
 	return f.flag;
 }
 
-static void names_are_cacheable_only_while_they_stay_fresh(
-	void **state ATTR_UNUSED)
+static void names_are_cacheable_only_while_they_stay_fresh(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	fake_ufs_put(f.bucket, "b/x", 1);
@@ -193,7 +191,7 @@ static void names_are_cacheable_only_while_they_stay_fresh(
 }
 
 /* Mounting the same URI again only changes the options. */
-static void remounting_changes_the_interval(void **state ATTR_UNUSED)
+static void remounting_changes_the_interval(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 100);
 	assert_int_equal(mount("/data"), 0);
@@ -226,7 +224,7 @@ static size_t count_options(bool keys)
 	return f.n;
 }
 
-static void storage_drivers_do_not_get_the_option(void **state ATTR_UNUSED)
+static void storage_drivers_do_not_get_the_option(void **)
 {
 	assert_int_equal(mount_synced("5m"), 0);
 	assert_int_equal(count_options(false), 1);
@@ -246,7 +244,7 @@ static void note_lookup(struct loader *l, uint64_t parent)
 }
 
 /* Every second directory is looked up again after its expiry. */
-static void the_bound_on_expiries_hides_none(void **state ATTR_UNUSED)
+static void the_bound_on_expiries_hides_none(void **)
 {
 	enum { N = 300000 };
 	static struct loader l;

@@ -25,7 +25,7 @@ static struct fixture {
 	int calls;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	struct journal_record r = { .type = JOURNAL_mount };
 	struct namespace_result res = { 0 };
@@ -43,7 +43,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	fsck_clear(&f.fsck);
 	workpool_close(f.pool);
@@ -83,7 +83,7 @@ static void take_checkpoint(uint64_t index)
 	ops->end(f.checkpoints);
 }
 
-static void a_good_tree_has_nothing_wrong(void **state ATTR_UNUSED)
+static void a_good_tree_has_nothing_wrong(void **)
 {
 	const void *image;
 
@@ -95,8 +95,7 @@ static void a_good_tree_has_nothing_wrong(void **state ATTR_UNUSED)
 	assert_int_equal(f.fsck.bytes, 3 * namespace_image(f.ns, &image));
 }
 
-static void what_is_wrong_in_the_tree_is_said_with_its_path(
-	void **state ATTR_UNUSED)
+static void what_is_wrong_in_the_tree_is_said_with_its_path(void **)
 {
 	struct inode_view v;
 	size_t rest;
@@ -113,8 +112,7 @@ static void what_is_wrong_in_the_tree_is_said_with_its_path(
 			    "namespace: the count of mounts is wrong");
 }
 
-static void a_tree_that_leads_nowhere_ends_only_the_check(
-	void **state ATTR_UNUSED)
+static void a_tree_that_leads_nowhere_ends_only_the_check(void **)
 {
 	f.ns->image->mounts = 0xfffffff0;
 	check();
@@ -122,7 +120,7 @@ static void a_tree_that_leads_nowhere_ends_only_the_check(
 	assert_non_null(strstr(f.fsck.findings[0], "by signal"));
 }
 
-static void a_damaged_checkpoint_is_named(void **state ATTR_UNUSED)
+static void a_damaged_checkpoint_is_named(void **)
 {
 	char *path = mem_printf("%s/ckpt-%020d", f.dir, 9);
 	int fd;

@@ -60,8 +60,7 @@ static void worker_at(int i, const char *address)
 
 static void announce(struct node *n);
 
-static void on_announced(struct rpc_pending *p, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_announced(struct rpc_pending *p, int code, const void *)
 {
 	struct node *n = container_of(p, struct node, pending);
 
@@ -217,7 +216,7 @@ static int teardown_nodes(void **state)
 	return teardown(state);
 }
 
-static void readers_go_to_the_home_of_the_block(void **state ATTR_UNUSED)
+static void readers_go_to_the_home_of_the_block(void **)
 {
 	const uint64_t id = file_of(20 * BLOCK + 1);
 	uint32_t block;
@@ -236,7 +235,7 @@ static void readers_go_to_the_home_of_the_block(void **state ATTR_UNUSED)
 	}
 }
 
-static void workers_with_the_whole_file_are_listed_too(void **state ATTR_UNUSED)
+static void workers_with_the_whole_file_are_listed_too(void **)
 {
 	const uint64_t id = file_of(2 * BLOCK);
 	int home, other;
@@ -258,8 +257,7 @@ static void workers_with_the_whole_file_are_listed_too(void **state ATTR_UNUSED)
 	assert_string_equal(choose(0, FAR, id, 0), nodes[home].address);
 }
 
-static void a_client_that_may_seek_to_any_block_stays_on_its_host(
-	void **state ATTR_UNUSED)
+static void a_client_that_may_seek_to_any_block_stays_on_its_host(void **)
 {
 	uint64_t id = file_of(BLOCK + 1);
 	int other;
@@ -274,7 +272,7 @@ static void a_client_that_may_seek_to_any_block_stays_on_its_host(
 			    nodes[home_of(id, 0)].address);
 }
 
-static void a_reply_has_a_page_of_blocks(void **state ATTR_UNUSED)
+static void a_reply_has_a_page_of_blocks(void **)
 {
 	const uint64_t id = file_of(1000 * BLOCK);
 
@@ -288,7 +286,7 @@ static void a_reply_has_a_page_of_blocks(void **state ATTR_UNUSED)
 	assert_int_equal(hosts_of(id, 0, 1), -ESTALE);
 }
 
-static void writers_stay_on_their_host_or_take_turns(void **state ATTR_UNUSED)
+static void writers_stay_on_their_host_or_take_turns(void **)
 {
 	three_nodes();
 	assert_string_equal(choose(0, FAR, 0, 0), "192.0.2.1:9");
@@ -299,7 +297,7 @@ static void writers_stay_on_their_host_or_take_turns(void **state ATTR_UNUSED)
 	assert_string_equal(choose(3, "127.0.0.1", 0, 0), "");
 }
 
-static void a_wildcard_becomes_the_workers_address(void **state ATTR_UNUSED)
+static void a_wildcard_becomes_the_workers_address(void **)
 {
 	worker_at(1, "host1:7");
 	gateway_at(1, "0.0.0.0:9");
@@ -314,7 +312,7 @@ static void a_wildcard_becomes_the_workers_address(void **state ATTR_UNUSED)
 	assert_string_equal(choose(0, FAR, 0, 0), "[2001:db8::1]:9");
 }
 
-static void a_loopback_address_stays_on_its_host(void **state ATTR_UNUSED)
+static void a_loopback_address_stays_on_its_host(void **)
 {
 	worker_at(1, "192.0.2.1:7");
 	worker_at(2, "127.0.0.1:7");
@@ -330,8 +328,7 @@ static void a_loopback_address_stays_on_its_host(void **state ATTR_UNUSED)
 	assert_string_equal(choose(0, "::1", 0, 0), "127.0.0.1:8");
 }
 
-static void a_gateway_is_removed_when_its_connection_closes(
-	void **state ATTR_UNUSED)
+static void a_gateway_is_removed_when_its_connection_closes(void **)
 {
 	const uint64_t id = file_of(5);
 	int home;
@@ -346,7 +343,7 @@ static void a_gateway_is_removed_when_its_connection_closes(
 	assert_string_equal(choose(0, FAR, id, 0), "");
 }
 
-static void a_silent_gateway_or_worker_is_forgotten(void **state ATTR_UNUSED)
+static void a_silent_gateway_or_worker_is_forgotten(void **)
 {
 	int i;
 
@@ -363,7 +360,7 @@ static void a_silent_gateway_or_worker_is_forgotten(void **state ATTR_UNUSED)
 	assert_string_equal(choose(0, "192.0.2.2", 0, 0), "192.0.2.3:9");
 }
 
-static void a_restarted_gateway_replaces_the_old_one(void **state ATTR_UNUSED)
+static void a_restarted_gateway_replaces_the_old_one(void **)
 {
 	worker_at(1, "192.0.2.1:7");
 	gateway_at(1, "192.0.2.1:9");
@@ -374,7 +371,7 @@ static void a_restarted_gateway_replaces_the_old_one(void **state ATTR_UNUSED)
 	assert_string_equal(choose(0, FAR, 0, 0), "192.0.2.1:8");
 }
 
-static void a_master_that_stops_holds_no_announcement(void **state ATTR_UNUSED)
+static void a_master_that_stops_holds_no_announcement(void **)
 {
 	three_nodes();
 	sim_master_stop(&f.master);

@@ -9,14 +9,14 @@
 static struct group_commit g;
 static uint64_t now_ms;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	g = (struct group_commit){ 0 };
 	now_ms = 1000;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
@@ -30,7 +30,7 @@ static void write_entry(unsigned n, unsigned waiting)
 	group_commit_done(&g, n, waiting, now_ms);
 }
 
-static void a_single_client_does_not_wait(void **state ATTR_UNUSED)
+static void a_single_client_does_not_wait(void **)
 {
 	int i;
 
@@ -38,8 +38,7 @@ static void a_single_client_does_not_wait(void **state ATTR_UNUSED)
 		write_entry(1, 0);
 }
 
-static void an_entry_waits_for_the_clients_of_the_previous_one(
-	void **state ATTR_UNUSED)
+static void an_entry_waits_for_the_clients_of_the_previous_one(void **)
 {
 	write_entry(1, 7);
 	assert_int_equal(group_commit_delay(&g, 7, now_ms), DISK_MS / 2);
@@ -50,8 +49,7 @@ static void an_entry_waits_for_the_clients_of_the_previous_one(
 	write_entry(8, 0);
 }
 
-static void the_wait_is_at_most_half_of_the_last_commit_time(
-	void **state ATTR_UNUSED)
+static void the_wait_is_at_most_half_of_the_last_commit_time(void **)
 {
 	write_entry(2, 0);
 	now_ms += 1;
@@ -60,15 +58,14 @@ static void the_wait_is_at_most_half_of_the_last_commit_time(
 	assert_int_equal(group_commit_delay(&g, 1, now_ms), 0);
 }
 
-static void a_command_after_an_idle_period_does_not_wait(
-	void **state ATTR_UNUSED)
+static void a_command_after_an_idle_period_does_not_wait(void **)
 {
 	write_entry(64, 0);
 	now_ms += 1000;
 	assert_int_equal(group_commit_delay(&g, 1, now_ms), 0);
 }
 
-static void a_fast_disk_is_not_waited_for(void **state ATTR_UNUSED)
+static void a_fast_disk_is_not_waited_for(void **)
 {
 	assert_int_equal(group_commit_delay(&g, 8, now_ms), 0);
 	now_ms += 1;
@@ -77,7 +74,7 @@ static void a_fast_disk_is_not_waited_for(void **state ATTR_UNUSED)
 }
 
 /* No client sends its next command soon after its reply. */
-static void useless_waits_back_off(void **state ATTR_UNUSED)
+static void useless_waits_back_off(void **)
 {
 	int i, waits = 0;
 

@@ -21,8 +21,7 @@ static struct {
 	size_t workers, live;
 } answer;
 
-static void on_done_call(struct rpc_pending *p ATTR_UNUSED, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_done_call(struct rpc_pending *, int code, const void *)
 {
 	answer.done = true;
 	answer.code = code;
@@ -113,8 +112,7 @@ static void fail_over(void)
 	start(old);
 }
 
-static void a_follower_that_stores_no_entries_is_behind(
-	void **state ATTR_UNUSED)
+static void a_follower_that_stores_no_entries_is_behind(void **)
 {
 	const unsigned follower = (wait_for_leader() + 1) % MASTERS;
 
@@ -129,7 +127,7 @@ static void a_follower_that_stores_no_entries_is_behind(
 	assert_string_equal(health(), "healthy");
 }
 
-static void busy_and_idle_followers_are_not_behind(void **state ATTR_UNUSED)
+static void busy_and_idle_followers_are_not_behind(void **)
 {
 	char path[16];
 
@@ -141,8 +139,7 @@ static void busy_and_idle_followers_are_not_behind(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_dead_master_is_unreachable_until_it_returns(
-	void **state ATTR_UNUSED)
+static void a_dead_master_is_unreachable_until_it_returns(void **)
 {
 	const unsigned old = wait_for_leader();
 
@@ -154,8 +151,7 @@ static void a_dead_master_is_unreachable_until_it_returns(
 	assert_string_equal(health(), "healthy");
 }
 
-static void failing_checkpoints_count_until_one_succeeds(
-	void **state ATTR_UNUSED)
+static void failing_checkpoints_count_until_one_succeeds(void **)
 {
 	const unsigned i = wait_for_leader();
 
@@ -173,8 +169,7 @@ static void failing_checkpoints_count_until_one_succeeds(
 	assert_string_equal(health(), "healthy");
 }
 
-static void a_new_leader_has_no_verdict_until_the_workers_are_back(
-	void **state ATTR_UNUSED)
+static void a_new_leader_has_no_verdict_until_the_workers_are_back(void **)
 {
 	register_worker(1);
 	register_worker(2);
@@ -189,8 +184,7 @@ static void a_new_leader_has_no_verdict_until_the_workers_are_back(
 	assert_string_equal(health(), "healthy");
 }
 
-static void a_lost_worker_is_listed_until_it_is_removed(
-	void **state ATTR_UNUSED)
+static void a_lost_worker_is_listed_until_it_is_removed(void **)
 {
 	const struct holds_request report = { .worker = 2,
 					      .host = { "gpu 2", 5 },
@@ -220,8 +214,7 @@ static void a_lost_worker_is_listed_until_it_is_removed(
 	assert_int_equal(answer.workers, 1);
 }
 
-static void a_removal_takes_effect_under_the_same_leader(
-	void **state ATTR_UNUSED)
+static void a_removal_takes_effect_under_the_same_leader(void **)
 {
 	register_worker(1);
 	register_worker(2);
@@ -235,7 +228,7 @@ static void a_removal_takes_effect_under_the_same_leader(
 	assert_int_equal(answer.live, 2);
 }
 
-static void a_thousand_lost_workers_are_one_reason(void **state ATTR_UNUSED)
+static void a_thousand_lost_workers_are_one_reason(void **)
 {
 	for (uint32_t i = 1; i <= MANY; i++)
 		register_worker(i);

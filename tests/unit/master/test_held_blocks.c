@@ -36,7 +36,7 @@ static uint64_t cached(unsigned live)
 		(struct held_file_size){ FILE_ID, LENGTH, BLOCK });
 }
 
-static void each_block_of_a_live_worker_counts_once(void **state ATTR_UNUSED)
+static void each_block_of_a_live_worker_counts_once(void **)
 {
 	reports_init(&reports);
 	for (uint32_t i = 0; i < WORKERS; i++) {
@@ -56,7 +56,7 @@ static void each_block_of_a_live_worker_counts_once(void **state ATTR_UNUSED)
 	reports_close(&reports);
 }
 
-static void a_file_may_have_any_length(void **state ATTR_UNUSED)
+static void a_file_may_have_any_length(void **)
 {
 	const struct held_file_size file = { FILE_ID, INT64_MAX, BLOCK };
 	const struct worker_set set = { 1, workers, 1 };
@@ -70,7 +70,7 @@ static void a_file_may_have_any_length(void **state ATTR_UNUSED)
 	reports_close(&reports);
 }
 
-static void a_job_waits_only_for_unreported_blocks(void **state ATTR_UNUSED)
+static void a_job_waits_only_for_unreported_blocks(void **)
 {
 	struct known_worker k = { .id = 1, .live = true }, *known = &k;
 	struct workers w = { .o.reports = &reports, .at = &known, .n = 1 };

@@ -7,13 +7,13 @@
 static struct holders h;
 static uint32_t out[100];
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	holders_init(&h);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	holders_close(&h);
 	return 0;
@@ -24,7 +24,7 @@ static unsigned get(uint64_t file)
 	return holders_get(&h, file, out, 100);
 }
 
-static void a_file_has_the_holders_that_said_so(void **state ATTR_UNUSED)
+static void a_file_has_the_holders_that_said_so(void **)
 {
 	assert_int_equal(get(7), 0);
 	holders_add(&h, 7, 1);
@@ -44,7 +44,7 @@ static void a_file_has_the_holders_that_said_so(void **state ATTR_UNUSED)
 	assert_int_equal(get(8), 0);
 }
 
-static void who_has_all_of_it_is_known(void **state ATTR_UNUSED)
+static void who_has_all_of_it_is_known(void **)
 {
 	assert_false(holders_is_complete(&h, 7, 1));
 	holders_add(&h, 7, 1);
@@ -75,7 +75,7 @@ static void who_has_all_of_it_is_known(void **state ATTR_UNUSED)
 	assert_true(holders_is_complete(&h, 8, 0xffffffff));
 }
 
-static void one_that_has_it_no_more_goes(void **state ATTR_UNUSED)
+static void one_that_has_it_no_more_goes(void **)
 {
 	holders_add(&h, 7, 1);
 	holders_remove(&h, 7, 2);
@@ -90,7 +90,7 @@ static void one_that_has_it_no_more_goes(void **state ATTR_UNUSED)
 	assert_int_equal(holders_files_held(&h), 0);
 }
 
-static void a_worker_goes_with_all_it_has(void **state ATTR_UNUSED)
+static void a_worker_goes_with_all_it_has(void **)
 {
 	uint64_t file;
 
@@ -106,7 +106,7 @@ static void a_worker_goes_with_all_it_has(void **state ATTR_UNUSED)
 		assert_int_equal(get(file), file % 2);
 }
 
-static void a_forgotten_file_has_none(void **state ATTR_UNUSED)
+static void a_forgotten_file_has_none(void **)
 {
 	holders_add(&h, 7, 1);
 	holders_add(&h, 7, 2);
@@ -115,7 +115,7 @@ static void a_forgotten_file_has_none(void **state ATTR_UNUSED)
 	assert_int_equal(get(7), 0);
 }
 
-static void the_files_of_a_worker_come_in_pages(void **state ATTR_UNUSED)
+static void the_files_of_a_worker_come_in_pages(void **)
 {
 	const uint64_t other = UINT64_C(9) << 32 | 70000; /* another version */
 	uint64_t at = 0, page[64], file;
@@ -172,7 +172,7 @@ static void compare_with_model(uint64_t slot)
 	}
 }
 
-static void whatever_happens_they_are_who_said_so(void **state ATTR_UNUSED)
+static void whatever_happens_they_are_who_said_so(void **)
 {
 	uint64_t random = 1, slot, file;
 	unsigned step, v, w, i, n;
@@ -220,8 +220,7 @@ static void whatever_happens_they_are_who_said_so(void **state ATTR_UNUSED)
 	assert_false(holders_sweep(&h));
 }
 
-static void a_worker_with_a_million_files_goes_in_slices(
-	void **state ATTR_UNUSED)
+static void a_worker_with_a_million_files_goes_in_slices(void **)
 {
 	enum { MILLION = 1000000 };
 	unsigned slices = 0;
@@ -251,13 +250,13 @@ static void a_worker_with_a_million_files_goes_in_slices(
 
 static unsigned n_swept;
 
-static void on_swept(void *owner ATTR_UNUSED, uint32_t slot)
+static void on_swept(void *, uint32_t slot)
 {
 	assert_int_equal(slot % 10, 0);
 	n_swept++;
 }
 
-static void a_full_report_loses_only_what_it_omits(void **state ATTR_UNUSED)
+static void a_full_report_loses_only_what_it_omits(void **)
 {
 	struct file_holder holder;
 	uint64_t file;
@@ -281,7 +280,7 @@ static void a_full_report_loses_only_what_it_omits(void **state ATTR_UNUSED)
 }
 
 /* Each takes one call, however many files the other workers have. */
-static void listing_and_removing_visit_only_own_files(void **state ATTR_UNUSED)
+static void listing_and_removing_visit_only_own_files(void **)
 {
 	const uint64_t last = UINT32_MAX;
 	uint64_t at = 0, page[8];

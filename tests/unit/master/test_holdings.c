@@ -33,8 +33,7 @@ static struct fixture {
 
 static uint8_t key[32] = "the key of a simulated cluster";
 
-static void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *, int code, const void *)
 {
 	f.calls++;
 	f.code = code;
@@ -113,7 +112,7 @@ static void tell(const uint64_t *ids, size_t n)
 		call(f.worker, RPC_MASTER_METHOD(heartbeat), &req, on_any), 0);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char name[8];
 	int i;
@@ -142,7 +141,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	rpc_client_close(f.client);
 	rpc_client_close(f.worker);
@@ -187,7 +186,7 @@ static void ask_file(uint64_t id, uint32_t next)
 			 0);
 }
 
-static void a_file_is_told_with_those_behind_it(void **state ATTR_UNUSED)
+static void a_file_is_told_with_those_behind_it(void **)
 {
 	ask_file(f.files[1], 0);
 	assert_int_equal(f.n_ids, 1);
@@ -215,7 +214,7 @@ static void on_others(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-static void other_files_are_described_if_they_exist(void **state ATTR_UNUSED)
+static void other_files_are_described_if_they_exist(void **)
 {
 	const uint64_t ids[] = { 0,
 				 f.files[2],
@@ -230,7 +229,7 @@ static void other_files_are_described_if_they_exist(void **state ATTR_UNUSED)
 		call(f.worker, RPC_MASTER_METHOD(file), &req, on_others), 0);
 }
 
-static void a_directory_among_them_is_passed_over(void **state ATTR_UNUSED)
+static void a_directory_among_them_is_passed_over(void **)
 {
 	const struct list_request again = { .path = { "/data", 5 },
 					    .refresh = true };
@@ -275,7 +274,7 @@ static void holdings(const uint64_t *ids, size_t n, bool list)
 		0);
 }
 
-static void what_a_worker_told_is_known(void **state ATTR_UNUSED)
+static void what_a_worker_told_is_known(void **)
 {
 	tell(f.files, 3);
 	holdings(f.files, 3, true);
@@ -285,8 +284,7 @@ static void what_a_worker_told_is_known(void **state ATTR_UNUSED)
 	assert_int_equal(f.next, 0);
 }
 
-static void what_it_did_not_tell_and_what_is_no_file_differs(
-	void **state ATTR_UNUSED)
+static void what_it_did_not_tell_and_what_is_no_file_differs(void **)
 {
 	uint64_t ids[3] = { f.files[0], f.files[4], UINT64_C(77) << 32 | 3 };
 
@@ -310,7 +308,7 @@ static void on_fsck(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-static void the_tree_is_checked(void **state ATTR_UNUSED)
+static void the_tree_is_checked(void **)
 {
 	const struct fsck_tree_request req = { .checkpoints = true };
 

@@ -74,7 +74,7 @@ static void assert_first_checkpoint(void)
 
 /* ---- slow uploads ---- */
 
-static void pointers_and_removals_wait_in_their_tree(void **state ATTR_UNUSED)
+static void pointers_and_removals_wait_in_their_tree(void **)
 {
 	make_dir("other");
 	write_file("other/old", 1, 4, SECOND);
@@ -100,7 +100,7 @@ static void pointers_and_removals_wait_in_their_tree(void **state ATTR_UNUSED)
 	assert_false(bucket_has("run/1/a"));
 }
 
-static void a_series_is_parallel_but_its_marker_waits(void **state ATTR_UNUSED)
+static void a_series_is_parallel_but_its_marker_waits(void **)
 {
 	char path[32];
 
@@ -137,7 +137,7 @@ static uint64_t time_bulk(unsigned each, enum write_type type)
 	return persist("");
 }
 
-static void bulk_persisting_keeps_its_rate(void **state ATTR_UNUSED)
+static void bulk_persisting_keeps_its_rate(void **)
 {
 	static const unsigned sizes[] = { 1200, 5 };
 
@@ -150,7 +150,7 @@ static void bulk_persisting_keeps_its_rate(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_directory_is_replaced_after_its_upload(void **state ATTR_UNUSED)
+static void a_directory_is_replaced_after_its_upload(void **)
 {
 	store_first_checkpoint();
 	write_slowly("run/2/a");
@@ -163,7 +163,7 @@ static void a_directory_is_replaced_after_its_upload(void **state ATTR_UNUSED)
 	assert_stored("run/1/b", 2, 1000);
 }
 
-static void a_file_advances_although_it_is_replaced(void **state ATTR_UNUSED)
+static void a_file_advances_although_it_is_replaced(void **)
 {
 	write_file("model", 0, 1000, FIRST);
 	set_latency(5000);
@@ -176,13 +176,12 @@ static void a_file_advances_although_it_is_replaced(void **state ATTR_UNUSED)
 	assert_in_range(bucket()->puts, 1, 20);
 }
 
-static void on_reply(struct rpc_pending *p, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_reply(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
 
-static void removals_are_released_for_a_full_storage(void **state ATTR_UNUSED)
+static void removals_are_released_for_a_full_storage(void **)
 {
 	const struct persist_request req = {
 		.at = { NAMESPACE_ROOT, bytes("/m/run") },
@@ -209,7 +208,7 @@ static void removals_are_released_for_a_full_storage(void **state ATTR_UNUSED)
 
 /* ---- lost files ---- */
 
-static void changes_are_held_until_the_worker_returns(void **state ATTR_UNUSED)
+static void changes_are_held_until_the_worker_returns(void **)
 {
 	lose_second_checkpoint();
 	master_again();
@@ -225,7 +224,7 @@ static void changes_are_held_until_the_worker_returns(void **state ATTR_UNUSED)
 	assert_false(bucket_has("run/1/a"));
 }
 
-static void a_rename_does_not_overtake_a_failed_upload(void **state ATTR_UNUSED)
+static void a_rename_does_not_overtake_a_failed_upload(void **)
 {
 	store_first_checkpoint();
 	write_file("run/2/a", 2, 1000, FIRST);
@@ -240,8 +239,7 @@ static void a_rename_does_not_overtake_a_failed_upload(void **state ATTR_UNUSED)
 	assert_stored("run/1/a", 2, 1000);
 }
 
-static void a_returned_file_behind_a_held_rename_is_stored(
-	void **state ATTR_UNUSED)
+static void a_returned_file_behind_a_held_rename_is_stored(void **)
 {
 	store_first_checkpoint();
 	write_file("run/2/a", 2, 1000, FIRST);
@@ -253,7 +251,7 @@ static void a_returned_file_behind_a_held_rename_is_stored(
 	assert_stored("run/3/a", 2, 1000);
 }
 
-static void changes_are_held_until_a_replacement(void **state ATTR_UNUSED)
+static void changes_are_held_until_a_replacement(void **)
 {
 	lose_second_checkpoint();
 	take_away("run/2/a", REMOVE_FILE);
@@ -266,7 +264,7 @@ static void changes_are_held_until_a_replacement(void **state ATTR_UNUSED)
 	assert_true(bucket_has("run/2/_SUCCESS"));
 }
 
-static void removing_a_lost_file_releases_nothing(void **state ATTR_UNUSED)
+static void removing_a_lost_file_releases_nothing(void **)
 {
 	lose_second_checkpoint();
 	take_away("run/2/a", REMOVE_FILE);
@@ -280,7 +278,7 @@ static void removing_a_lost_file_releases_nothing(void **state ATTR_UNUSED)
 	assert_first_checkpoint();
 }
 
-static void later_files_wait_for_nothing_held(void **state ATTR_UNUSED)
+static void later_files_wait_for_nothing_held(void **)
 {
 	lose_second_checkpoint();
 	write_file("run/latest", 3, 4, SECOND);
@@ -302,7 +300,7 @@ static void later_files_wait_for_nothing_held(void **state ATTR_UNUSED)
 	assert_false(bucket_has("run/bad/_SUCCESS"));
 }
 
-static void the_next_rotation_releases_no_removal(void **state ATTR_UNUSED)
+static void the_next_rotation_releases_no_removal(void **)
 {
 	lose_second_checkpoint();
 	make_dir("run/3");
@@ -324,7 +322,7 @@ static void the_next_rotation_releases_no_removal(void **state ATTR_UNUSED)
 	assert_first_checkpoint();
 }
 
-static void a_late_shard_releases_no_removal(void **state ATTR_UNUSED)
+static void a_late_shard_releases_no_removal(void **)
 {
 	write_file("1-a", 1, 1000, SECOND);
 	persist("");
@@ -339,7 +337,7 @@ static void a_late_shard_releases_no_removal(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "1-a 2-b ");
 }
 
-static void a_late_rename_forces_no_removal(void **state ATTR_UNUSED)
+static void a_late_rename_forces_no_removal(void **)
 {
 	make_dir("b");
 	make_dir("new-a");
@@ -360,7 +358,7 @@ static void a_late_rename_forces_no_removal(void **state ATTR_UNUSED)
 	assert_stored("b/shard", 2, 1000);
 }
 
-static void a_wait_passes_over_skipped_checkpoints(void **state ATTR_UNUSED)
+static void a_wait_passes_over_skipped_checkpoints(void **)
 {
 	write_file("1", 1, 1000, SECOND);
 	persist("");
@@ -377,7 +375,7 @@ static void a_wait_passes_over_skipped_checkpoints(void **state ATTR_UNUSED)
 	assert_stored("1", 1, 1000);
 }
 
-static void a_marker_waits_for_a_lost_successor(void **state ATTR_UNUSED)
+static void a_marker_waits_for_a_lost_successor(void **)
 {
 	assert_int_equal(list("/m"), 0);
 	fake_ufs_hold(f.bucket, true);
@@ -394,7 +392,7 @@ static void a_marker_waits_for_a_lost_successor(void **state ATTR_UNUSED)
 	persist("");
 }
 
-static void markers_wait_for_a_lost_file_of_a_series(void **state ATTR_UNUSED)
+static void markers_wait_for_a_lost_file_of_a_series(void **)
 {
 	char path[32];
 
@@ -416,7 +414,7 @@ static void markers_wait_for_a_lost_file_of_a_series(void **state ATTR_UNUSED)
 	persist("");
 }
 
-static void removing_the_whole_tree_leaves_nothing(void **state ATTR_UNUSED)
+static void removing_the_whole_tree_leaves_nothing(void **)
 {
 	lose_second_checkpoint();
 	take_away("run", REMOVE_ALL);

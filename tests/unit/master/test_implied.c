@@ -71,8 +71,7 @@ static uint32_t result(void)
 	return outcome.end.result;
 }
 
-static void on_draft_written(struct rpc_pending *p, int code,
-			     const void *reply ATTR_UNUSED)
+static void on_draft_written(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -147,7 +146,7 @@ static uint64_t prepare_move(void)
 	return content;
 }
 
-static void a_vanished_target_is_no_conflict(void **state ATTR_UNUSED)
+static void a_vanished_target_is_no_conflict(void **)
 {
 	prepare_put(CONTENT, LENGTH);
 	fake_ufs_put(f.bucket, "a", 3);
@@ -161,7 +160,7 @@ static void a_vanished_target_is_no_conflict(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->puts, 2);
 }
 
-static void bytes_are_compared_if_sizes_are_equal(void **state ATTR_UNUSED)
+static void bytes_are_compared_if_sizes_are_equal(void **)
 {
 	prepare_put(CONTENT, LENGTH);
 	fake_ufs_put(f.bucket, "a", LENGTH + 1);
@@ -173,7 +172,7 @@ static void bytes_are_compared_if_sizes_are_equal(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->reads, 1);
 }
 
-static void equal_bytes_abort_the_staged_upload(void **state ATTR_UNUSED)
+static void equal_bytes_abort_the_staged_upload(void **)
 {
 	const uint64_t content = fake_ufs_put(f.bucket, "a", LENGTH);
 	uint64_t size;
@@ -188,7 +187,7 @@ static void equal_bytes_abort_the_staged_upload(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->staged, 0);
 }
 
-static void a_move_onto_equal_bytes_frees_its_source(void **state ATTR_UNUSED)
+static void a_move_onto_equal_bytes_frees_its_source(void **)
 {
 	struct carry_out_request move;
 
@@ -206,7 +205,7 @@ static void a_move_onto_equal_bytes_frees_its_source(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "a ");
 }
 
-static void our_unknown_version_is_replaced(void **state ATTR_UNUSED)
+static void our_unknown_version_is_replaced(void **)
 {
 	prepare_put(CONTENT, LENGTH);
 	assert_int_equal(result(), PERSIST_OP_DONE);
@@ -222,7 +221,7 @@ static void our_unknown_version_is_replaced(void **state ATTR_UNUSED)
 	assert_stored("a", content, LENGTH);
 }
 
-static void a_repeated_move_finds_its_own_copy(void **state ATTR_UNUSED)
+static void a_repeated_move_finds_its_own_copy(void **)
 {
 	prepare_move();
 	assert_int_equal(result(), PERSIST_OP_DONE);
@@ -235,7 +234,7 @@ static void a_repeated_move_finds_its_own_copy(void **state ATTR_UNUSED)
 	assert_int_equal(outcome.end.version.len, 0);
 }
 
-static void a_changed_source_is_moved_as_it_is(void **state ATTR_UNUSED)
+static void a_changed_source_is_moved_as_it_is(void **)
 {
 	uint64_t content = 0;
 
@@ -255,7 +254,7 @@ static void a_changed_source_is_moved_as_it_is(void **state ATTR_UNUSED)
 }
 
 /* The file is as long as the link's target. */
-static void a_link_replaces_only_a_seen_file(void **state ATTR_UNUSED)
+static void a_link_replaces_only_a_seen_file(void **)
 {
 	fake_ufs_put(f.bucket, "a", 1);
 	req = (struct carry_out_request){ .tag = 9,
@@ -275,7 +274,7 @@ static void a_link_replaces_only_a_seen_file(void **state ATTR_UNUSED)
 	assert_int_not_equal(result(), PERSIST_OP_CONFLICT);
 }
 
-static void only_an_expected_link_is_replaced(void **state ATTR_UNUSED)
+static void only_an_expected_link_is_replaced(void **)
 {
 	char version[LINK_VERSION_SIZE];
 
@@ -321,7 +320,7 @@ static void delete_batch(void)
 	assert_int_equal(bucket()->removes, 1);
 }
 
-static void a_batch_keeps_changed_files(void **state ATTR_UNUSED)
+static void a_batch_keeps_changed_files(void **)
 {
 	const uint64_t stats = bucket()->stats;
 
@@ -329,7 +328,7 @@ static void a_batch_keeps_changed_files(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->stats - stats, BATCH - 1);
 }
 
-static void a_listing_checks_a_batch(void **state ATTR_UNUSED)
+static void a_listing_checks_a_batch(void **)
 {
 	const struct fake_ufs_numbers before = *bucket();
 
@@ -339,7 +338,7 @@ static void a_listing_checks_a_batch(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->stats - before.stats, 2);
 }
 
-static void a_long_listing_is_given_up(void **state ATTR_UNUSED)
+static void a_long_listing_is_given_up(void **)
 {
 	const uint64_t lists = bucket()->lists;
 	char name[16];

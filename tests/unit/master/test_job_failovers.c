@@ -254,7 +254,7 @@ static void compare(struct scenario s)
 
 /* The storage is slow, so listings take most of the time. */
 #define LISTING_TEST(name, kind, shape, files, known, recursive)              \
-	static void name(void **state ATTR_UNUSED)                            \
+	static void name(void **)                                             \
 	{                                                                     \
 		compare((struct scenario){ kind, shape, files, 400, 1, known, \
 					   recursive });                      \
@@ -262,7 +262,7 @@ static void compare(struct scenario s)
 
 /* The network is slow, so calls to the worker take most of the time. */
 #define DATA_TEST(name, kind, shape)                                       \
-	static void name(void **state ATTR_UNUSED)                         \
+	static void name(void **)                                          \
 	{                                                                  \
 		compare((struct scenario){ kind, shape, 3000, 0, 40, true, \
 					   false });                       \
@@ -298,7 +298,7 @@ static const struct scenario slow_load = { "load", WIDE, 3000, 0,
 					   40,     true, false };
 
 /* One rename is in the checkpoint, one only in the log, and one comes later. */
-static void no_rename_hides_a_file(void **state ATTR_UNUSED)
+static void no_rename_hides_a_file(void **)
 {
 	uint64_t job;
 
@@ -316,7 +316,7 @@ static void no_rename_hides_a_file(void **state ATTR_UNUSED)
 	assert_true(f.workers[0].loads < 3000 * 13 / 10);
 }
 
-static void a_list_of_paths_is_continued(void **state ATTR_UNUSED)
+static void a_list_of_paths_is_continued(void **)
 {
 	static char text[1500][24];
 	static schema_bytes paths[1500];
@@ -342,7 +342,7 @@ static void a_list_of_paths_is_continued(void **state ATTR_UNUSED)
 }
 
 /* A source that has changed since an earlier leader copied it must stay. */
-static void a_move_keeps_a_file_that_has_changed(void **state ATTR_UNUSED)
+static void a_move_keeps_a_file_that_has_changed(void **)
 {
 	uint64_t job;
 
@@ -382,7 +382,7 @@ static bool has_xattrs(const char *path)
 }
 
 /* The files of the two directories differ only in their IDs. */
-static void a_move_keeps_the_twin_of_a_copied_file(void **state ATTR_UNUSED)
+static void a_move_keeps_the_twin_of_a_copied_file(void **)
 {
 	uint64_t job;
 
@@ -405,8 +405,7 @@ static void a_move_keeps_the_twin_of_a_copied_file(void **state ATTR_UNUSED)
 }
 
 /* The default ACL gives the copies another mode than their sources have. */
-static void a_move_into_a_shared_directory_is_continued(
-	void **state ATTR_UNUSED)
+static void a_move_into_a_shared_directory_is_continued(void **)
 {
 	static const unsigned char for_the_group[] = {
 		2, 0, 0, 0, 1, 0, 7,  0, 0, 0, 0, 0, 4, 0,
@@ -444,14 +443,14 @@ static void assert_all_listed(uint64_t job)
 		assert_true(exists(TREE, key_of(FLAT, i)));
 }
 
-static void on_restarted(struct journal_req *req ATTR_UNUSED,
+static void on_restarted(struct journal_req *,
 			 const struct namespace_result *res)
 {
 	assert_int_equal(res->code, 0);
 }
 
 /* A leader of release 0.8.0 starts the listing anew, and writes no notes. */
-static void another_listing_voids_the_note(void **state ATTR_UNUSED)
+static void another_listing_voids_the_note(void **)
 {
 	struct journal_record r = { .type = JOURNAL_learn,
 				    .learn.first = true };
@@ -469,7 +468,7 @@ static void another_listing_voids_the_note(void **state ATTR_UNUSED)
 	assert_all_listed(job);
 }
 
-static void a_refused_token_starts_the_listing_anew(void **state ATTR_UNUSED)
+static void a_refused_token_starts_the_listing_anew(void **)
 {
 	uint64_t job;
 
@@ -493,7 +492,7 @@ static uint64_t journal_records(void)
 }
 
 /* The worker sends no heartbeat, so the job keeps polling for its report. */
-static void waiting_for_reports_writes_no_notes(void **state ATTR_UNUSED)
+static void waiting_for_reports_writes_no_notes(void **)
 {
 	uint64_t job, before;
 
@@ -531,7 +530,7 @@ static void restart_cluster(void)
 	assert_int_equal(await(), 0);
 }
 
-static void lost_caches_void_a_note_of_loading(void **state ATTR_UNUSED)
+static void lost_caches_void_a_note_of_loading(void **)
 {
 	uint64_t job;
 
@@ -544,7 +543,7 @@ static void lost_caches_void_a_note_of_loading(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].has.used, slow_load.files);
 }
 
-static void lost_caches_void_a_note_of_waiting(void **state ATTR_UNUSED)
+static void lost_caches_void_a_note_of_waiting(void **)
 {
 	uint64_t job;
 
@@ -556,7 +555,7 @@ static void lost_caches_void_a_note_of_waiting(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].has.used, 10);
 }
 
-static void an_old_note_starts_the_listing_anew(void **state ATTR_UNUSED)
+static void an_old_note_starts_the_listing_anew(void **)
 {
 	uint64_t job;
 
@@ -574,7 +573,7 @@ static void an_old_note_starts_the_listing_anew(void **state ATTR_UNUSED)
 	assert_true(exists(TREE, "t/early"));
 }
 
-static void forgetting_starts_the_listing_anew(void **state ATTR_UNUSED)
+static void forgetting_starts_the_listing_anew(void **)
 {
 	struct last_use *use;
 	uint64_t job, dir;

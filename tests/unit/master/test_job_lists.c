@@ -72,7 +72,7 @@ static void start_list(void)
 	assert_int_equal(add_part(0, PART_PATHS), 0);
 }
 
-static void paths_survive_their_encoding(void **state ATTR_UNUSED)
+static void paths_survive_their_encoding(void **)
 {
 	static uint8_t packed[PATH_LIST_PART_BYTES];
 	static char text[PATH_LIST_PATH_BYTES];
@@ -99,7 +99,7 @@ static void paths_survive_their_encoding(void **state ATTR_UNUSED)
 	assert_int_equal(path_list_count(part), -EINVAL);
 }
 
-static void a_list_is_one_job_across_a_crash(void **state ATTR_UNUSED)
+static void a_list_is_one_job_across_a_crash(void **)
 {
 	start_list();
 	sim_run(f.loop, SECOND_MS);
@@ -119,7 +119,7 @@ static void a_list_is_one_job_across_a_crash(void **state ATTR_UNUSED)
 	assert_int_equal(add_part(PARTS - 1, PART_PATHS), 0);
 }
 
-static void the_next_list_reuses_the_memory(void **state ATTR_UNUSED)
+static void the_next_list_reuses_the_memory(void **)
 {
 	const void *image;
 	size_t len[2];
@@ -136,7 +136,7 @@ static void the_next_list_reuses_the_memory(void **state ATTR_UNUSED)
 	assert_true(len[1] < len[0] + PATH_LIST_PART_ROOM);
 }
 
-static void wrong_parts_are_refused(void **state ATTR_UNUSED)
+static void wrong_parts_are_refused(void **)
 {
 	start_list();
 	assert_int_equal(add_part(2, PART_PATHS), -EINVAL);
@@ -148,7 +148,7 @@ static void wrong_parts_are_refused(void **state ATTR_UNUSED)
 	assert_int_equal(add_part(2, PART_PATHS + 1), -EINVAL);
 }
 
-static void an_abandoned_list_ends_its_job(void **state ATTR_UNUSED)
+static void an_abandoned_list_ends_its_job(void **)
 {
 	start_list();
 	sim_run(f.loop, JOB_PATHS_WAIT_MS + 2 * SECOND_MS);
@@ -159,7 +159,7 @@ static void an_abandoned_list_ends_its_job(void **state ATTR_UNUSED)
 }
 
 /* The job asks for its second part, and then has no room for a long time. */
-static void a_busy_job_does_not_give_up_its_list(void **state ATTR_UNUSED)
+static void a_busy_job_does_not_give_up_its_list(void **)
 {
 	struct running_job *running;
 
@@ -199,7 +199,7 @@ static void load_list_after_change(bool removed)
 	wait_for(job);
 }
 
-static void a_changed_file_of_a_list_is_loaded(void **state ATTR_UNUSED)
+static void a_changed_file_of_a_list_is_loaded(void **)
 {
 	load_list_after_change(false);
 	assert_string_equal(f.state, "done");
@@ -208,7 +208,7 @@ static void a_changed_file_of_a_list_is_loaded(void **state ATTR_UNUSED)
 		map_get(&f.workers[0].has, stat_path("/data/0/0/f", false)));
 }
 
-static void a_removed_file_of_a_list_fails(void **state ATTR_UNUSED)
+static void a_removed_file_of_a_list_fails(void **)
 {
 	load_list_after_change(true);
 	assert_string_equal(f.state, "failed");
@@ -227,7 +227,7 @@ static void set_memory_limit(uint64_t bytes)
 	memory()->bytes = memory()->target = bytes;
 }
 
-static void lists_are_refused_before_they_are_sent(void **state ATTR_UNUSED)
+static void lists_are_refused_before_they_are_sent(void **)
 {
 	const uint32_t most = PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM;
 
@@ -242,7 +242,7 @@ static void lists_are_refused_before_they_are_sent(void **state ATTR_UNUSED)
 	assert_string_equal(f.state, "done");
 }
 
-static void a_retry_at_the_limit_finds_its_job(void **state ATTR_UNUSED)
+static void a_retry_at_the_limit_finds_its_job(void **)
 {
 	const uint32_t parts = PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM - 1;
 	uint64_t first;
@@ -256,7 +256,7 @@ static void a_retry_at_the_limit_finds_its_job(void **state ATTR_UNUSED)
 	assert_int_equal(job, first);
 }
 
-static void lists_stay_within_the_memory_limit(void **state ATTR_UNUSED)
+static void lists_stay_within_the_memory_limit(void **)
 {
 	worker_register(0);
 	set_memory_limit(memory_limit_used(memory()) +
@@ -269,7 +269,7 @@ static void lists_stay_within_the_memory_limit(void **state ATTR_UNUSED)
 	assert_int_equal(add_part(1, PART_PATHS), -ENOSPC);
 }
 
-static void one_client_gets_half_of_the_slots(void **state ATTR_UNUSED)
+static void one_client_gets_half_of_the_slots(void **)
 {
 	static struct job_claim claims[NAMESPACE_JOBS_MAX + 1];
 	struct jobs jobs;
@@ -293,7 +293,7 @@ static void one_client_gets_half_of_the_slots(void **state ATTR_UNUSED)
 }
 
 /* Release 0.2.0 took a list of 5 million lines as that many jobs. */
-static void the_cluster_key_gets_all_slots(void **state ATTR_UNUSED)
+static void the_cluster_key_gets_all_slots(void **)
 {
 	for (unsigned i = 0; i <= NAMESPACE_JOBS_MAX / 2; i++)
 		submit("load", "/data/1/1/f", false);
@@ -301,7 +301,7 @@ static void the_cluster_key_gets_all_slots(void **state ATTR_UNUSED)
 			 NAMESPACE_JOBS_MAX / 2 + 1);
 }
 
-static void the_leader_counts_a_clients_jobs(void **state ATTR_UNUSED)
+static void the_leader_counts_a_clients_jobs(void **)
 {
 	worker_register(0);
 	for (unsigned i = 0; i < NAMESPACE_JOBS_MAX / 2; i++)

@@ -28,7 +28,7 @@ static uint64_t submit_paths(const char *const *paths, bool verify)
 	return f.id;
 }
 
-static void load_caches_all_and_checks_it(void **state ATTR_UNUSED)
+static void load_caches_all_and_checks_it(void **)
 {
 	uint64_t job;
 
@@ -46,7 +46,7 @@ static void load_caches_all_and_checks_it(void **state ATTR_UNUSED)
 	assert_in_range(f.workers[0].has.used, FILES / 4, 3 * FILES / 4);
 }
 
-static void load_of_one_file_loads_that(void **state ATTR_UNUSED)
+static void load_of_one_file_loads_that(void **)
 {
 	worker_register(0);
 	wait_for(submit("load", "/data/1/1/f", false));
@@ -56,8 +56,7 @@ static void load_of_one_file_loads_that(void **state ATTR_UNUSED)
 }
 
 /* Of a worker that sees other files than the master does, as in a container. */
-static void a_worker_whose_socket_is_not_reached_is_by_its_port(
-	void **state ATTR_UNUSED)
+static void a_worker_whose_socket_is_not_reached_is_by_its_port(void **)
 {
 	struct fake_worker *w = &f.workers[0];
 	const schema_str addresses[] = { str("unix:/not/here"),
@@ -80,7 +79,7 @@ static void a_worker_whose_socket_is_not_reached_is_by_its_port(
 	assert_int_equal(w->loads, 1);
 }
 
-static void a_list_of_paths_is_one_job(void **state ATTR_UNUSED)
+static void a_list_of_paths_is_one_job(void **)
 {
 	const char *const paths[] = { "/data/1/1/f", "/data/0", "/data/2/5",
 				      "/data/1/4", NULL };
@@ -94,7 +93,7 @@ static void a_list_of_paths_is_one_job(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].has.used + f.workers[1].has.used, 103);
 }
 
-static void what_is_there_of_a_list_is_loaded(void **state ATTR_UNUSED)
+static void what_is_there_of_a_list_is_loaded(void **)
 {
 	const char *const paths[] = { "/data/none", "/data/1/1/f",
 				      "/data/1/none", "/data/1/4", NULL };
@@ -112,7 +111,7 @@ static void what_is_there_of_a_list_is_loaded(void **state ATTR_UNUSED)
 	assert_int_equal(f.files, 0);
 }
 
-static void a_long_list_goes_on_after_a_crash(void **state ATTR_UNUSED)
+static void a_long_list_goes_on_after_a_crash(void **)
 {
 	static char text[FILES][32];
 	const char *paths[FILES + 1] = { NULL };
@@ -136,7 +135,7 @@ static void a_long_list_goes_on_after_a_crash(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].has.used, FILES);
 }
 
-static void what_proves_damaged_is_loaded_again(void **state ATTR_UNUSED)
+static void what_proves_damaged_is_loaded_again(void **)
 {
 	const char *const paths[] = { "/data", NULL };
 
@@ -151,8 +150,7 @@ static void what_proves_damaged_is_loaded_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].has.used, FILES);
 }
 
-static void a_load_that_fails_for_a_while_is_tried_again(
-	void **state ATTR_UNUSED)
+static void a_load_that_fails_for_a_while_is_tried_again(void **)
 {
 	worker_register(0);
 	f.workers[0].failing = 20;
@@ -161,7 +159,7 @@ static void a_load_that_fails_for_a_while_is_tried_again(
 	assert_int_equal(f.workers[0].loads, FILES + 20);
 }
 
-static void a_job_waits_for_a_worker_that_is_away(void **state ATTR_UNUSED)
+static void a_job_waits_for_a_worker_that_is_away(void **)
 {
 	uint64_t job = submit("load", "/data/0", false);
 
@@ -173,7 +171,7 @@ static void a_job_waits_for_a_worker_that_is_away(void **state ATTR_UNUSED)
 	assert_string_equal(f.state, "done");
 }
 
-static void without_any_worker_a_job_fails_in_the_end(void **state ATTR_UNUSED)
+static void without_any_worker_a_job_fails_in_the_end(void **)
 {
 	uint64_t job = submit("load", "/data/0", false);
 
@@ -183,7 +181,7 @@ static void without_any_worker_a_job_fails_in_the_end(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, FILES / 3);
 }
 
-static void a_file_cached_in_part_is_tried_again(void **state ATTR_UNUSED)
+static void a_file_cached_in_part_is_tried_again(void **)
 {
 	worker_register(0);
 	f.workers[0].parts = 2;
@@ -196,8 +194,7 @@ static void a_file_cached_in_part_is_tried_again(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.error, "did not cache the whole"));
 }
 
-static void a_load_waits_for_a_file_that_has_just_changed(
-	void **state ATTR_UNUSED)
+static void a_load_waits_for_a_file_that_has_just_changed(void **)
 {
 	worker_register(0);
 	f.workers[0].failure = -EAGAIN;
@@ -209,8 +206,7 @@ static void a_load_waits_for_a_file_that_has_just_changed(
 	assert_string_equal(f.state, "failed");
 }
 
-static void a_load_that_cannot_be_done_fails_and_says_why(
-	void **state ATTR_UNUSED)
+static void a_load_that_cannot_be_done_fails_and_says_why(void **)
 {
 	worker_register(0);
 	f.workers[0].failing = 1000000;
@@ -220,7 +216,7 @@ static void a_load_that_cannot_be_done_fails_and_says_why(
 	assert_non_null(strstr(f.error, "as told; check the workers"));
 }
 
-static void what_is_not_complete_in_the_end_is_seen(void **state ATTR_UNUSED)
+static void what_is_not_complete_in_the_end_is_seen(void **)
 {
 	worker_register(0);
 	f.workers[0].incomplete = true;
@@ -230,8 +226,7 @@ static void what_is_not_complete_in_the_end_is_seen(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.error, "no longer cached"));
 }
 
-static void a_job_submitted_again_after_a_crash_is_the_same(
-	void **state ATTR_UNUSED)
+static void a_job_submitted_again_after_a_crash_is_the_same(void **)
 {
 	uint64_t job;
 
@@ -248,14 +243,13 @@ static void a_job_submitted_again_after_a_crash_is_the_same(
 	assert_int_equal(submit("load", "/data/0", false), job + 1);
 }
 
-static void a_path_that_is_not_there_fails_the_job(void **state ATTR_UNUSED)
+static void a_path_that_is_not_there_fails_the_job(void **)
 {
 	wait_for(submit("load", "/data/nosuch", false));
 	assert_string_equal(f.state, "failed");
 }
 
-static void a_directory_that_cannot_be_listed_is_left_out(
-	void **state ATTR_UNUSED)
+static void a_directory_that_cannot_be_listed_is_left_out(void **)
 {
 	char name[LOADER_PATH + 300];
 	size_t len;
@@ -287,7 +281,7 @@ static void put_many(void)
 	}
 }
 
-static void a_bounded_number_is_loaded_at_a_time(void **state ATTR_UNUSED)
+static void a_bounded_number_is_loaded_at_a_time(void **)
 {
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
@@ -310,7 +304,7 @@ static void a_bounded_number_is_loaded_at_a_time(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, MANY);
 }
 
-static void jobs_share_what_is_loaded_at_a_time(void **state ATTR_UNUSED)
+static void jobs_share_what_is_loaded_at_a_time(void **)
 {
 	struct fake_worker *w = &f.workers[0];
 	uint64_t jobs[2], small;
@@ -337,7 +331,7 @@ static void jobs_share_what_is_loaded_at_a_time(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, MANY);
 }
 
-static void of_empty_files_nothing_is_asked(void **state ATTR_UNUSED)
+static void of_empty_files_nothing_is_asked(void **)
 {
 	char name[32];
 	unsigned i;
@@ -366,8 +360,7 @@ static int cancel(uint64_t job)
 	return await();
 }
 
-static void a_cancelled_job_ends_when_nothing_is_under_way(
-	void **state ATTR_UNUSED)
+static void a_cancelled_job_ends_when_nothing_is_under_way(void **)
 {
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
@@ -385,7 +378,7 @@ static void a_cancelled_job_ends_when_nothing_is_under_way(
 	assert_int_equal(w->loads, LOAD_WINDOW);
 }
 
-static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
+static void a_cancelled_job_does_not_begin_again(void **)
 {
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
@@ -411,7 +404,7 @@ static void a_cancelled_job_does_not_begin_again(void **state ATTR_UNUSED)
 	assert_int_equal(w->loads, LOAD_WINDOW);
 }
 
-static void a_job_goes_on_after_the_master_has_crashed(void **state ATTR_UNUSED)
+static void a_job_goes_on_after_the_master_has_crashed(void **)
 {
 	uint64_t job;
 
@@ -432,7 +425,7 @@ static void a_job_goes_on_after_the_master_has_crashed(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, FILES);
 }
 
-static void load_metadata_lists_a_tree_again(void **state ATTR_UNUSED)
+static void load_metadata_lists_a_tree_again(void **)
 {
 	struct namespace_totals t;
 
@@ -451,8 +444,7 @@ static void load_metadata_lists_a_tree_again(void **state ATTR_UNUSED)
 	assert_int_equal(t.files, FILES + 1);
 }
 
-static void many_directories_are_listed_at_once_and_once_each(
-	void **state ATTR_UNUSED)
+static void many_directories_are_listed_at_once_and_once_each(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
 	uint64_t job, lists;
@@ -473,8 +465,7 @@ static void many_directories_are_listed_at_once_and_once_each(
 			 1 + 3 + FILES);
 }
 
-static void a_directory_that_cannot_be_listed_fails_the_job(
-	void **state ATTR_UNUSED)
+static void a_directory_that_cannot_be_listed_fails_the_job(void **)
 {
 	fake_ufs_fail(f.bucket, 20, 1, -EIO);
 	wait_for(submit("loadMetadata", "/data", true));
@@ -482,7 +473,7 @@ static void a_directory_that_cannot_be_listed_fails_the_job(
 	assert_int_equal(f.failed, 1);
 }
 
-static void on_journalled(struct journal_req *req ATTR_UNUSED,
+static void on_journalled(struct journal_req *,
 			  const struct namespace_result *res)
 {
 	f.id = res->id;
@@ -517,13 +508,13 @@ static void assert_job_waits(const char *kind)
 }
 
 /* As a newer master may have begun, before this one leads. */
-static void a_job_of_an_unknown_kind_waits(void **state ATTR_UNUSED)
+static void a_job_of_an_unknown_kind_waits(void **)
 {
 	assert_job_waits("newer");
 }
 
 /* A killed `acached run` of release 0.4.0 or 0.5.0 may have left one. */
-static void state_with_a_revalidate_job_opens(void **state ATTR_UNUSED)
+static void state_with_a_revalidate_job_opens(void **)
 {
 	assert_job_waits("revalidate");
 }
@@ -537,7 +528,7 @@ static void on_free(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-static void free_drops_what_is_cached_below_a_path(void **state ATTR_UNUSED)
+static void free_drops_what_is_cached_below_a_path(void **)
 {
 	const struct free_request req = { .path = bytes("/data/0") };
 	uint64_t ids[2], other;
@@ -562,16 +553,14 @@ static void free_drops_what_is_cached_below_a_path(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].has.used, 1);
 }
 
-static void on_freed_again(struct rpc_pending *p ATTR_UNUSED, int code,
-			   const void *reply ATTR_UNUSED)
+static void on_freed_again(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	f.files++;
 }
 
 /* Otherwise the master would not know that the worker has the file. */
-static void free_drops_a_file_that_is_reported_during_the_drop(
-	void **state ATTR_UNUSED)
+static void free_drops_a_file_that_is_reported_during_the_drop(void **)
 {
 	const struct free_request req = { .path = bytes("/data/0") };
 	const uint64_t id = stat_path("/data/0/0/f", false);

@@ -29,26 +29,25 @@ static struct fixture {
 	uint64_t applied;
 } f;
 
-static uint64_t wall_ms(void *owner ATTR_UNUSED)
+static uint64_t wall_ms(void *)
 {
 	return 1000000 + loop_now_ms(f.loop);
 }
 
-static void on_ready(void *owner ATTR_UNUSED, int code, const struct err *err)
+static void on_ready(void *, int code, const struct err *err)
 {
 	f.ready = true;
 	f.code = code;
 	f.err = *err;
 }
 
-static void on_applied(void *owner ATTR_UNUSED,
-		       const struct journal_record *record ATTR_UNUSED,
-		       const struct namespace_result *res ATTR_UNUSED)
+static void on_applied(void *, const struct journal_record *,
+		       const struct namespace_result *)
 {
 	f.applied++;
 }
 
-static void on_broken(void *owner ATTR_UNUSED, const struct err *err)
+static void on_broken(void *, const struct err *err)
 {
 	f.broken = true;
 	f.err = *err;
@@ -84,7 +83,7 @@ static void start(void)
 	sim_run(f.loop, 5000);
 }
 
-static void on_closed(void *owner ATTR_UNUSED)
+static void on_closed(void *)
 {
 	f.closed = true;
 }
@@ -100,14 +99,14 @@ static void stop(void)
 	sim_free(f.loop);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .disk = sim_disk_new() };
 	start();
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	stop();
 	sim_disk_free(f.disk);
@@ -165,7 +164,7 @@ static uint64_t digest(void)
 	return namespace_digest(journal_namespace(f.journal));
 }
 
-static void a_new_cluster_has_its_uuid_and_block_size(void **state ATTR_UNUSED)
+static void a_new_cluster_has_its_uuid_and_block_size(void **)
 {
 	struct namespace_totals t;
 
@@ -176,8 +175,7 @@ static void a_new_cluster_has_its_uuid_and_block_size(void **state ATTR_UNUSED)
 	assert_int_equal(t.block_size, 1 << 28);
 }
 
-static void a_command_calls_back_once_when_it_is_committed(
-	void **state ATTR_UNUSED)
+static void a_command_calls_back_once_when_it_is_committed(void **)
 {
 	struct command c;
 
@@ -192,8 +190,7 @@ static void a_command_calls_back_once_when_it_is_committed(
 	assert_int_not_equal(c.id, 0);
 }
 
-static void what_arrives_while_one_entry_is_in_flight_shares_the_next(
-	void **state ATTR_UNUSED)
+static void what_arrives_while_one_entry_is_in_flight_shares_the_next(void **)
 {
 	struct journal_numbers before, after;
 	struct command c[20];
@@ -238,8 +235,7 @@ static void ask(struct timer *t)
 	journal_submit(f.journal, &r, &c->req, on_answer);
 }
 
-static void on_answer(struct journal_req *req,
-		      const struct namespace_result *res ATTR_UNUSED)
+static void on_answer(struct journal_req *req, const struct namespace_result *)
 {
 	struct client *c = container_of(req, struct client, req);
 
@@ -247,8 +243,7 @@ static void on_answer(struct journal_req *req,
 	loop_timer_start(f.loop, &c->think, c->think_ms, ask);
 }
 
-static void clients_that_ask_again_soon_share_one_entry(
-	void **state ATTR_UNUSED)
+static void clients_that_ask_again_soon_share_one_entry(void **)
 {
 	struct client all[8] = { 0 };
 	int i;
@@ -267,7 +262,7 @@ static void clients_that_ask_again_soon_share_one_entry(
 	}
 }
 
-static void each_command_of_a_group_has_its_own_result(void **state ATTR_UNUSED)
+static void each_command_of_a_group_has_its_own_result(void **)
 {
 	struct command good, bad, also;
 
@@ -281,7 +276,7 @@ static void each_command_of_a_group_has_its_own_result(void **state ATTR_UNUSED)
 	assert_int_not_equal(good.id, also.id);
 }
 
-static void a_restart_gives_the_same_tree(void **state ATTR_UNUSED)
+static void a_restart_gives_the_same_tree(void **)
 {
 	struct command c;
 	uint64_t before;
@@ -293,7 +288,7 @@ static void a_restart_gives_the_same_tree(void **state ATTR_UNUSED)
 	assert_int_equal(digest(), before);
 }
 
-static void a_retry_after_a_restart_is_applied_once(void **state ATTR_UNUSED)
+static void a_retry_after_a_restart_is_applied_once(void **)
 {
 	struct command first, again;
 	struct namespace_totals t;
@@ -309,7 +304,7 @@ static void a_retry_after_a_restart_is_applied_once(void **state ATTR_UNUSED)
 	assert_int_equal(t.mounts, 1);
 }
 
-static void checkpoints_bound_the_log(void **state ATTR_UNUSED)
+static void checkpoints_bound_the_log(void **)
 {
 	struct journal_numbers n;
 	struct command c[200];
@@ -356,8 +351,7 @@ static void grow_namespace(size_t bytes)
 	}
 }
 
-static void a_large_namespace_is_checkpointed_less_often(
-	void **state ATTR_UNUSED)
+static void a_large_namespace_is_checkpointed_less_often(void **)
 {
 	static char path[4000] = "no mount: the record is refused";
 	struct journal_numbers n;
@@ -383,8 +377,7 @@ static void a_large_namespace_is_checkpointed_less_often(
 	assert_int_equal(n.checkpoints, 1);
 }
 
-static void a_failed_checkpoint_keeps_the_log_and_is_tried_again(
-	void **state ATTR_UNUSED)
+static void a_failed_checkpoint_keeps_the_log_and_is_tried_again(void **)
 {
 	struct journal_numbers n;
 	struct command c;
@@ -407,8 +400,7 @@ static void a_failed_checkpoint_keeps_the_log_and_is_tried_again(
 	assert_int_equal(digest(), before);
 }
 
-static void an_entry_that_cannot_be_written_stops_the_master(
-	void **state ATTR_UNUSED)
+static void an_entry_that_cannot_be_written_stops_the_master(void **)
 {
 	struct command c, next;
 	uint64_t before = digest();
@@ -430,7 +422,7 @@ static void an_entry_that_cannot_be_written_stops_the_master(
 	assert_int_equal(c.code, 0);
 }
 
-static void a_start_that_cannot_write_is_tried_again(void **state ATTR_UNUSED)
+static void a_start_that_cannot_write_is_tried_again(void **)
 {
 	stop();
 	sim_disk_fail_appends(f.disk, 1); /* raft's barrier */
@@ -440,7 +432,7 @@ static void a_start_that_cannot_write_is_tried_again(void **state ATTR_UNUSED)
 	restart();
 }
 
-static void closing_fails_what_is_not_committed(void **state ATTR_UNUSED)
+static void closing_fails_what_is_not_committed(void **)
 {
 	struct command flying, waiting;
 
@@ -457,7 +449,7 @@ static void closing_fails_what_is_not_committed(void **state ATTR_UNUSED)
 	start();
 }
 
-static void an_unknown_record_stops_the_master(void **state ATTR_UNUSED)
+static void an_unknown_record_stops_the_master(void **)
 {
 	const struct journal_record r = { .type = JOURNAL_unmount,
 					  .unmount.path = { "/", 1 } };
@@ -483,8 +475,7 @@ static void an_unknown_record_stops_the_master(void **state ATTR_UNUSED)
 	free(bytes);
 }
 
-static void an_entry_of_another_cluster_stops_the_master(
-	void **state ATTR_UNUSED)
+static void an_entry_of_another_cluster_stops_the_master(void **)
 {
 	const struct journal_record r = { .type = JOURNAL_unmount,
 					  .unmount.path = { "/", 1 } };
@@ -529,13 +520,12 @@ static void is_refused(uint64_t shift, size_t flipped, const char *sentence)
 	entry_close(&e);
 }
 
-static void an_entry_in_anothers_place_stops_the_master(
-	void **state ATTR_UNUSED)
+static void an_entry_in_anothers_place_stops_the_master(void **)
 {
 	is_refused(7, 127 * 8, "entries are missing");
 }
 
-static void a_damaged_entry_stops_the_master(void **state ATTR_UNUSED)
+static void a_damaged_entry_stops_the_master(void **)
 {
 	is_refused(0, ENTRY_HEADER * 8 + 50, "wrong checksum");
 }
@@ -555,8 +545,7 @@ static void on_saved(struct journal_save *save, int code, uint64_t index)
 	s->index = index;
 }
 
-static void who_wants_a_checkpoint_gets_one_of_the_tree_as_it_is(
-	void **state ATTR_UNUSED)
+static void who_wants_a_checkpoint_gets_one_of_the_tree_as_it_is(void **)
 {
 	struct save first = { 0 }, same = { 0 }, next = { 0 };
 	struct journal_numbers n;
@@ -589,7 +578,7 @@ static void who_wants_a_checkpoint_gets_one_of_the_tree_as_it_is(
 	assert_in_range(next.index, first.index + 1, UINT64_MAX);
 }
 
-static void who_wants_a_checkpoint_that_fails_is_told(void **state ATTR_UNUSED)
+static void who_wants_a_checkpoint_that_fails_is_told(void **)
 {
 	struct save s = { 0 }, late = { 0 };
 
@@ -605,7 +594,7 @@ static void who_wants_a_checkpoint_that_fails_is_told(void **state ATTR_UNUSED)
 	assert_int_equal(late.code, -ESHUTDOWN);
 }
 
-static void recent_entries_can_be_read_again(void **state ATTR_UNUSED)
+static void recent_entries_can_be_read_again(void **)
 {
 	struct journal_record record;
 	struct entry_reader reader;

@@ -85,7 +85,7 @@ static void end_reading(struct reader *r)
 	assert_int_equal(digest(0), digest(leader()));
 }
 
-static void a_partitioned_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
+static void a_partitioned_leader_serves_no_stale_reads(void **)
 {
 	struct reader r = { 0 };
 
@@ -97,7 +97,7 @@ static void a_partitioned_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
 
 /* As after SIGSTOP, the leader has not yet read the messages that the other
  * masters sent meanwhile. */
-static void a_paused_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
+static void a_paused_leader_serves_no_stale_reads(void **)
 {
 	struct reader r = { 0 };
 
@@ -144,7 +144,7 @@ static void a_leader_with_shorter_timeouts_serves_no_stale_reads(void **state)
 	a_paused_leader_serves_no_stale_reads(state);
 }
 
-static void the_timeout_scale_delays_an_election(void **state ATTR_UNUSED)
+static void the_timeout_scale_delays_an_election(void **)
 {
 	restart_with_scales(5, 5);
 	part(true);
@@ -157,7 +157,7 @@ static void the_timeout_scale_delays_an_election(void **state ATTR_UNUSED)
 }
 
 /* The first silences could be those of frozen leaders. */
-static void a_leader_that_keeps_pausing_gets_more_time(void **state ATTR_UNUSED)
+static void a_leader_that_keeps_pausing_gets_more_time(void **)
 {
 	unsigned elections = 0, frozen;
 

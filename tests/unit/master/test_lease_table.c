@@ -41,7 +41,7 @@ static void expect_set(uint64_t dir, const bool has[HOLDERS])
 }
 
 /* A reused number must not bring back the leases of its former holder. */
-static void sets_are_exact_while_holders_come_and_go(void **state ATTR_UNUSED)
+static void sets_are_exact_while_holders_come_and_go(void **)
 {
 	static bool has[DIRS][HOLDERS], live[HOLDERS];
 	unsigned seed = 1, taken = 0, d, h;
@@ -89,7 +89,7 @@ static void sets_are_exact_while_holders_come_and_go(void **state ATTR_UNUSED)
 	lease_table_close(&table);
 }
 
-static void a_sweep_removes_missing_directories(void **state ATTR_UNUSED)
+static void a_sweep_removes_missing_directories(void **)
 {
 	uint64_t missing = 2;
 
@@ -103,7 +103,7 @@ static void a_sweep_removes_missing_directories(void **state ATTR_UNUSED)
 	lease_table_close(&table);
 }
 
-static void a_filter_belongs_to_one_holder(void **state ATTR_UNUSED)
+static void a_filter_belongs_to_one_holder(void **)
 {
 	static struct lease_set filter;
 	struct holder_set set = { 0 };
@@ -145,7 +145,7 @@ static size_t bytes_per_directory(unsigned holders)
 	return (after - before) / N;
 }
 
-static void a_lease_takes_less_than_a_byte(void **state ATTR_UNUSED)
+static void a_lease_takes_less_than_a_byte(void **)
 {
 	assert_true(bytes_per_directory(4) < 200);
 	assert_true(bytes_per_directory(1000) < 700);

@@ -9,7 +9,7 @@
 
 #include "runtime/report/metrics.h"
 
-static void what_is_known_is_not_asked_for_again(void **state ATTR_UNUSED)
+static void what_is_known_is_not_asked_for_again(void **)
 {
 	uint64_t lists, stats;
 
@@ -25,8 +25,7 @@ static void what_is_known_is_not_asked_for_again(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats);
 }
 
-static void a_refresh_sees_what_is_new_and_what_is_gone(
-	void **state ATTR_UNUSED)
+static void a_refresh_sees_what_is_new_and_what_is_gone(void **)
 {
 	fake_ufs_put(f.bucket, "old", 1);
 	fake_ufs_put(f.bucket, "stays", 1);
@@ -43,7 +42,7 @@ static void a_refresh_sees_what_is_new_and_what_is_gone(
 	assert_int_equal(stat_path("/data/stays", false), 0);
 }
 
-static void long_directories_come_in_parts(void **state ATTR_UNUSED)
+static void long_directories_come_in_parts(void **)
 {
 	uint64_t after = 0;
 	size_t n = 0;
@@ -64,7 +63,7 @@ static void long_directories_come_in_parts(void **state ATTR_UNUSED)
 	assert_int_equal(n, 2500);
 }
 
-static void everybody_waits_for_one_listing(void **state ATTR_UNUSED)
+static void everybody_waits_for_one_listing(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
 	const struct list_request req = { .path = bytes("/data") };
@@ -88,7 +87,7 @@ static void everybody_waits_for_one_listing(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 1);
 }
 
-static void a_refresh_sees_what_came_before_it(void **state ATTR_UNUSED)
+static void a_refresh_sees_what_came_before_it(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 50,
 					      .max_ms = 50,
@@ -122,7 +121,7 @@ static uint64_t n_records(void)
 	return metric_value(METRIC_journal_records);
 }
 
-static void a_refresh_journals_what_differs(void **state ATTR_UNUSED)
+static void a_refresh_journals_what_differs(void **)
 {
 	uint64_t records;
 
@@ -177,8 +176,7 @@ static void forget_peak(void)
 	fclose(file);
 }
 
-static void a_large_listing_needs_little_memory_and_holds_up_nobody(
-	void **state ATTR_UNUSED)
+static void a_large_listing_needs_little_memory_and_holds_up_nobody(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 5, .max_ms = 5 };
 	const struct list_request req = { .path = bytes("/data"), .limit = 1 };
@@ -214,7 +212,7 @@ static void a_large_listing_needs_little_memory_and_holds_up_nobody(
 	assert_true(memory_kib("VmHWM:") <= memory_kib("VmRSS:") + 32 * 1024);
 }
 
-static void only_what_is_known_can_be_listed(void **state ATTR_UNUSED)
+static void only_what_is_known_can_be_listed(void **)
 {
 	const struct list_request req = { .path = bytes("/data"),
 					  .known = true };

@@ -35,7 +35,7 @@ static void workers_begin(void)
 	worker_register(1);
 }
 
-static void each_worker_has_its_replica(void **state ATTR_UNUSED)
+static void each_worker_has_its_replica(void **)
 {
 	const struct load_options how = { .copies = 2 };
 
@@ -48,7 +48,7 @@ static void each_worker_has_its_replica(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].has.used, FILES);
 }
 
-static void only_workers_on_these_hosts_load(void **state ATTR_UNUSED)
+static void only_workers_on_these_hosts_load(void **)
 {
 	const struct load_options one = { .hosts = str("worker1") };
 	const struct load_options other = { .excluded = str("x, worker1") };
@@ -64,7 +64,7 @@ static void only_workers_on_these_hosts_load(void **state ATTR_UNUSED)
 }
 
 /* The restarted master must still know which hosts the job excludes. */
-static void a_load_keeps_to_its_hosts_after_a_crash(void **state ATTR_UNUSED)
+static void a_load_keeps_to_its_hosts_after_a_crash(void **)
 {
 	const struct load_options how = { .excluded = str("worker0") };
 	struct fake_worker *w = &f.workers[1];
@@ -86,7 +86,7 @@ static void a_load_keeps_to_its_hosts_after_a_crash(void **state ATTR_UNUSED)
 	assert_int_equal(w->has.used, FILES);
 }
 
-static void an_impossible_load_is_rejected(void **state ATTR_UNUSED)
+static void an_impossible_load_is_rejected(void **)
 {
 	const struct load_options cases[] = {
 		{ .copies = 3 },
@@ -106,8 +106,7 @@ static void an_impossible_load_is_rejected(void **state ATTR_UNUSED)
 	assert_int_equal(job, 1);
 }
 
-static void the_share_of_a_lost_worker_goes_to_the_others(
-	void **state ATTR_UNUSED)
+static void the_share_of_a_lost_worker_goes_to_the_others(void **)
 {
 	const struct load_options how = { 0 };
 	struct fake_worker *lost = &f.workers[0];
@@ -140,7 +139,7 @@ static void put_large_files(void)
 	fake_ufs_put(f.bucket, "large/c", UINT64_C(600) << 20);
 }
 
-static void files_that_do_not_fit_are_skipped(void **state ATTR_UNUSED)
+static void files_that_do_not_fit_are_skipped(void **)
 {
 	const struct load_options how = { 0 }, late = { .partial_listing = 1 };
 
@@ -197,7 +196,7 @@ static void assert_waits_for_report(const char *end)
 	assert_string_equal(f.state, end);
 }
 
-static void a_load_waits_for_a_late_report(void **state ATTR_UNUSED)
+static void a_load_waits_for_a_late_report(void **)
 {
 	const struct load_options how = { 0 };
 
@@ -207,7 +206,7 @@ static void a_load_waits_for_a_late_report(void **state ATTR_UNUSED)
 	assert_waits_for_report("done");
 }
 
-static void a_load_that_left_files_out_waits_too(void **state ATTR_UNUSED)
+static void a_load_that_left_files_out_waits_too(void **)
 {
 	const struct load_options how = { 0 };
 
@@ -217,7 +216,7 @@ static void a_load_that_left_files_out_waits_too(void **state ATTR_UNUSED)
 	assert_waits_for_report("failed");
 }
 
-static void no_report_of_a_lost_worker_is_awaited(void **state ATTR_UNUSED)
+static void no_report_of_a_lost_worker_is_awaited(void **)
 {
 	const struct load_options how = { 0 };
 
@@ -228,7 +227,7 @@ static void no_report_of_a_lost_worker_is_awaited(void **state ATTR_UNUSED)
 	assert_string_equal(f.state, "done");
 }
 
-static void loading_overlaps_with_listing(void **state ATTR_UNUSED)
+static void loading_overlaps_with_listing(void **)
 {
 	const struct load_options how = { .partial_listing = true };
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
@@ -246,7 +245,7 @@ static void loading_overlaps_with_listing(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, FILES);
 }
 
-static void metadata_only_loads_no_data(void **state ATTR_UNUSED)
+static void metadata_only_loads_no_data(void **)
 {
 	const struct load_options how = { .metadata_only = true };
 	struct namespace_totals t;

@@ -303,7 +303,7 @@ static unsigned files_of_all(void)
 	return sum;
 }
 
-static void a_preload_follows_the_reads(void **state ATTR_UNUSED)
+static void a_preload_follows_the_reads(void **)
 {
 	put_files(1009, 1000);
 	add_node(true);
@@ -326,7 +326,7 @@ static void a_preload_follows_the_reads(void **state ATTR_UNUSED)
 	assert_int_equal(requests_in_flight(), 4);
 }
 
-static void a_full_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
+static void a_full_worker_does_not_end_a_preload(void **)
 {
 	put_files(1009, 1000);
 	add_node(true);
@@ -341,7 +341,7 @@ static void a_full_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
 }
 
 /* Each report pays for only nine files, which have as many homes. */
-static void a_preload_calls_a_worker_for_many_files(void **state ATTR_UNUSED)
+static void a_preload_calls_a_worker_for_many_files(void **)
 {
 	const unsigned files = 10007;
 	unsigned calls = 0;
@@ -362,7 +362,7 @@ static void a_preload_calls_a_worker_for_many_files(void **state ATTR_UNUSED)
 	assert_in_range(calls, NODES, files / 5);
 }
 
-static void a_preload_keeps_few_files_in_flight(void **state ATTR_UNUSED)
+static void a_preload_keeps_few_files_in_flight(void **)
 {
 	put_files(5003, 1000);
 	add_node(true);
@@ -374,7 +374,7 @@ static void a_preload_keeps_few_files_in_flight(void **state ATTR_UNUSED)
 	assert_in_range(nodes->lanes, 256 - 63, 256);
 }
 
-static void unbegun_files_wait_for_further_reads(void **state ATTR_UNUSED)
+static void unbegun_files_wait_for_further_reads(void **)
 {
 	unsigned begun;
 
@@ -397,7 +397,7 @@ static void unbegun_files_wait_for_further_reads(void **state ATTR_UNUSED)
 	assert_int_equal(nodes->files, 1009);
 }
 
-static void a_new_limit_takes_back_the_lists(void **state ATTR_UNUSED)
+static void a_new_limit_takes_back_the_lists(void **)
 {
 	put_files(1009, 1000);
 	add_node(true);
@@ -413,7 +413,7 @@ static void a_new_limit_takes_back_the_lists(void **state ATTR_UNUSED)
 	assert_int_equal(nodes->files, 9 * 65); /* The lists stay charged. */
 }
 
-static void a_few_large_files_do_not_slow_a_list(void **state ATTR_UNUSED)
+static void a_few_large_files_do_not_slow_a_list(void **)
 {
 	char name[32];
 
@@ -428,7 +428,7 @@ static void a_few_large_files_do_not_slow_a_list(void **state ATTR_UNUSED)
 	assert_int_equal(nodes->lanes, 256);
 }
 
-static void a_lost_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
+static void a_lost_worker_does_not_end_a_preload(void **)
 {
 	unsigned before;
 
@@ -448,7 +448,7 @@ static void a_lost_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
 	assert_int_equal(nodes->files, before + 9 * 100);
 }
 
-static void requests_grow_with_the_workers(void **state ATTR_UNUSED)
+static void requests_grow_with_the_workers(void **)
 {
 	unsigned with_two;
 	uint64_t job;
@@ -468,7 +468,7 @@ static void requests_grow_with_the_workers(void **state ATTR_UNUSED)
 	assert_finishes(job, 5000);
 }
 
-static void small_files_fill_the_window_too(void **state ATTR_UNUSED)
+static void small_files_fill_the_window_too(void **)
 {
 	uint64_t job;
 
@@ -479,7 +479,7 @@ static void small_files_fill_the_window_too(void **state ATTR_UNUSED)
 	assert_finishes(job, 2 * LOAD_WINDOW);
 }
 
-static void a_call_carries_many_files(void **state ATTR_UNUSED)
+static void a_call_carries_many_files(void **)
 {
 	unsigned calls = 0, files = 0;
 
@@ -545,7 +545,7 @@ static uint64_t files_submitted(void)
 	return list_entry(streams->next, struct load_stream, link)->n_files;
 }
 
-static void retries_and_replies_take_turns(void **state ATTR_UNUSED)
+static void retries_and_replies_take_turns(void **)
 {
 	uint64_t job;
 
@@ -570,7 +570,7 @@ static void retries_and_replies_take_turns(void **state ATTR_UNUSED)
 	assert_finishes(job, 4000);
 }
 
-static void a_stuck_worker_delays_only_its_files(void **state ATTR_UNUSED)
+static void a_stuck_worker_delays_only_its_files(void **)
 {
 	uint64_t job;
 
@@ -591,7 +591,7 @@ static void a_stuck_worker_delays_only_its_files(void **state ATTR_UNUSED)
 	assert_finishes(job, 3000);
 }
 
-static void a_new_worker_gets_its_share_of_the_queues(void **state ATTR_UNUSED)
+static void a_new_worker_gets_its_share_of_the_queues(void **)
 {
 	const unsigned sent = LOAD_WINDOW / LOAD_REQUESTS_PER_FILE;
 	uint64_t job;
@@ -605,7 +605,7 @@ static void a_new_worker_gets_its_share_of_the_queues(void **state ATTR_UNUSED)
 	assert_in_range(nodes[1].files, sent / 3, sent * 2 / 3);
 }
 
-static void jobs_share_a_worker(void **state ATTR_UNUSED)
+static void jobs_share_a_worker(void **)
 {
 	uint64_t first, second;
 
@@ -636,7 +636,7 @@ static void assert_limited_to(const char *text, unsigned limit)
 	}
 }
 
-static void a_storage_limits_the_whole_cluster(void **state ATTR_UNUSED)
+static void a_storage_limits_the_whole_cluster(void **)
 {
 	uint64_t first, second;
 

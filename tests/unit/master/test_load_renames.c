@@ -44,7 +44,7 @@ static void assert_all_loaded(uint64_t job, unsigned files)
 	assert_true(f.done >= files);
 }
 
-static void a_retry_follows_the_file(void **state ATTR_UNUSED)
+static void a_retry_follows_the_file(void **)
 {
 	uint64_t job;
 
@@ -90,7 +90,7 @@ static void release(unsigned keep)
 		rpc_fail(w->held[--w->n_held], -EIO, "as told");
 }
 
-static void the_walk_keeps_its_place(void **state ATTR_UNUSED)
+static void the_walk_keeps_its_place(void **)
 {
 	uint64_t job;
 
@@ -102,7 +102,7 @@ static void the_walk_keeps_its_place(void **state ATTR_UNUSED)
 	assert_all_loaded(job, 2 * SET);
 }
 
-static void entries_moved_behind_the_walk_are_loaded(void **state ATTR_UNUSED)
+static void entries_moved_behind_the_walk_are_loaded(void **)
 {
 	uint64_t job;
 

@@ -6,8 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void under_storage_that_fails_is_an_error_not_an_absence(
-	void **state ATTR_UNUSED)
+static void under_storage_that_fails_is_an_error_not_an_absence(void **)
 {
 	fake_ufs_put(f.bucket, "x", 10);
 	assert_int_equal(mount("/data"), 0);
@@ -19,8 +18,7 @@ static void under_storage_that_fails_is_an_error_not_an_absence(
 	assert_int_equal(f.n, 1);
 }
 
-static void a_crash_in_mid_listing_loses_nothing_that_was_said(
-	void **state ATTR_UNUSED)
+static void a_crash_in_mid_listing_loses_nothing_that_was_said(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
 	const struct list_request req = { .path = bytes("/data") };
@@ -55,8 +53,7 @@ static void a_crash_in_mid_listing_loses_nothing_that_was_said(
 	assert_int_equal(before, 5000);
 }
 
-static void what_is_known_is_served_without_under_storage(
-	void **state ATTR_UNUSED)
+static void what_is_known_is_served_without_under_storage(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 10);
 	assert_int_equal(mount("/data"), 0);
@@ -97,8 +94,7 @@ static void report(void)
 	assert_int_equal(await(), 0);
 }
 
-static void the_block_size_is_fixed_when_the_cluster_begins(
-	void **state ATTR_UNUSED)
+static void the_block_size_is_fixed_when_the_cluster_begins(void **)
 {
 	report();
 	assert_int_equal(f.length, 256 << 20);

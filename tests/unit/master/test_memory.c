@@ -70,17 +70,17 @@ static uint64_t resident(void)
 	return pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-static struct namespace *tree(void *owner ATTR_UNUSED)
+static struct namespace *tree(void *)
 {
 	return f.ns;
 }
 
-static uint64_t wall_ms(void *owner ATTR_UNUSED)
+static uint64_t wall_ms(void *)
 {
 	return 1;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct rpc_identity me = { .role = RPC_MASTER };
 	const struct workers_options o = { .identity = &me,
@@ -104,7 +104,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	workers_stop(&f.workers);
 	sim_run(f.loop, 100);
@@ -307,7 +307,7 @@ static double checkpoint(double *loaded)
 	return seconds(&from, &written);
 }
 
-static void a_file_takes_a_hundred_bytes(void **state ATTR_UNUSED)
+static void a_file_takes_a_hundred_bytes(void **)
 {
 	const double n = (double)f.dirs * FILES_PER_DIR;
 	uint64_t before = resident(), after;

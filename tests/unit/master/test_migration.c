@@ -13,11 +13,10 @@
 #include "master/leftovers/leftovers.h"
 #include "master/leftovers/old_format.h"
 
-__typeof__(peers_records) __real_peers_records, __wrap_peers_records;
-__typeof__(format_step_record) __real_format_step_record,
-	__wrap_format_step_record;
-__typeof__(migration_begin) __real_migration_begin, __wrap_migration_begin;
-__typeof__(journal_member) __real_journal_member, __wrap_journal_member;
+typeof(peers_records) __real_peers_records, __wrap_peers_records;
+typeof(format_step_record) __real_format_step_record, __wrap_format_step_record;
+typeof(migration_begin) __real_migration_begin, __wrap_migration_begin;
+typeof(journal_member) __real_journal_member, __wrap_journal_member;
 
 #define INTERRUPTED_MS UINT64_C(1700000000123)
 
@@ -120,14 +119,14 @@ static void assert_migrated(void)
 			wait_for_same(i);
 }
 
-static void the_first_leader_migrates_before_it_serves(void **state ATTR_UNUSED)
+static void the_first_leader_migrates_before_it_serves(void **)
 {
 	for (unsigned i = 0; i < MASTERS; i++)
 		start_new(i);
 	assert_migrated();
 }
 
-static void a_silent_master_does_not_block_it(void **state ATTR_UNUSED)
+static void a_silent_master_does_not_block_it(void **)
 {
 	start_new(0);
 	start_new(1);
@@ -155,8 +154,7 @@ static void another_leader_continues_after_a_crash(void **state)
 	}
 }
 
-static void on_transfer(struct journal_transfer *h ATTR_UNUSED,
-			int code ATTR_UNUSED)
+static void on_transfer(struct journal_transfer *, int)
 {
 }
 
@@ -183,8 +181,7 @@ static void elect_upgraded_master(void)
 	assert_non_null(strstr(why.msg, "upgrade all masters to 0.9.0 first"));
 }
 
-static void an_upgraded_master_hands_over_to_an_old_majority(
-	void **state ATTR_UNUSED)
+static void an_upgraded_master_hands_over_to_an_old_majority(void **)
 {
 	start_new(0);
 	start(1);
@@ -197,7 +194,7 @@ static void an_upgraded_master_hands_over_to_an_old_majority(
 	assert_int_equal(master_health(master(0), &(struct err){ 0 }), 0);
 }
 
-static void an_old_master_blocks_it_only_while_it_runs(void **state ATTR_UNUSED)
+static void an_old_master_blocks_it_only_while_it_runs(void **)
 {
 	start(2);
 	start_new(0);
@@ -209,8 +206,7 @@ static void an_old_master_blocks_it_only_while_it_runs(void **state ATTR_UNUSED)
 	assert_migrated();
 }
 
-static void an_old_master_without_a_vote_does_not_block_it(
-	void **state ATTR_UNUSED)
+static void an_old_master_without_a_vote_does_not_block_it(void **)
 {
 	start(2);
 	start_new(0);
@@ -222,7 +218,7 @@ static void an_old_master_without_a_vote_does_not_block_it(
 	assert_int_equal(format_of(0), FORMAT_0_9);
 }
 
-static void the_old_format_is_saved_first(void **state ATTR_UNUSED)
+static void the_old_format_is_saved_first(void **)
 {
 	static struct leftovers *kept; /* It lives as long as the process. */
 
@@ -246,7 +242,7 @@ static void the_old_format_is_saved_first(void **state ATTR_UNUSED)
 	tempdir_remove(job_dir);
 }
 
-static void nothing_is_migrated_if_it_cannot_be_saved(void **state ATTR_UNUSED)
+static void nothing_is_migrated_if_it_cannot_be_saved(void **)
 {
 	static struct leftovers *kept;
 	char *dir = tempdir_make(), *missing = mem_printf("%s/missing", dir);

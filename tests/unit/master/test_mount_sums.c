@@ -17,7 +17,7 @@ static void report(struct mount_sums *s, uint32_t worker, uint64_t life,
 	mount_sums_add(s, &req);
 }
 
-static void sums_follow_workers_and_mounts(void **state ATTR_UNUSED)
+static void sums_follow_workers_and_mounts(void **)
 {
 	struct mount_sums s = { 0 };
 
@@ -42,7 +42,7 @@ static void sums_follow_workers_and_mounts(void **state ATTR_UNUSED)
 	mount_sums_close(&s);
 }
 
-static void recent_counts_expire(void **state ATTR_UNUSED)
+static void recent_counts_expire(void **)
 {
 	struct mount_sums s = { 0 };
 

@@ -32,7 +32,7 @@ static int dump(void)
 	return await();
 }
 
-static void a_mount_shows_what_is_there(void **state ATTR_UNUSED)
+static void a_mount_shows_what_is_there(void **)
 {
 	fake_ufs_put(f.bucket, "a/1.png", 100);
 	fake_ufs_put(f.bucket, "a/2.png", 200);
@@ -48,7 +48,7 @@ static void a_mount_shows_what_is_there(void **state ATTR_UNUSED)
 	assert_string_equal(f.text, URI "/a/2.png /data");
 }
 
-static void what_has_no_owner_gets_the_mounts(void **state ATTR_UNUSED)
+static void what_has_no_owner_gets_the_mounts(void **)
 {
 	fake_ufs_put(f.bucket, "a/1.png", 100);
 	assert_int_equal(mount("/data"), 0);
@@ -58,7 +58,7 @@ static void what_has_no_owner_gets_the_mounts(void **state ATTR_UNUSED)
 	assert_int_equal(f.mode, S_IFDIR | 0750);
 }
 
-static void a_mount_that_cannot_be_listed_is_refused(void **state ATTR_UNUSED)
+static void a_mount_that_cannot_be_listed_is_refused(void **)
 {
 	fake_ufs_fail(f.bucket, 0, 1, -EACCES);
 	assert_int_equal(mount("/data"), -EACCES);
@@ -67,8 +67,7 @@ static void a_mount_that_cannot_be_listed_is_refused(void **state ATTR_UNUSED)
 			 -EPROTONOSUPPORT);
 }
 
-static void the_same_uri_again_only_updates_the_options(
-	void **state ATTR_UNUSED)
+static void the_same_uri_again_only_updates_the_options(void **)
 {
 	assert_int_equal(mount("/data"), 0);
 	assert_false(f.flag);
@@ -76,7 +75,7 @@ static void the_same_uri_again_only_updates_the_options(
 	assert_true(f.flag);
 }
 
-static void after_unmount_nothing_is_there(void **state ATTR_UNUSED)
+static void after_unmount_nothing_is_there(void **)
 {
 	fake_ufs_put(f.bucket, "x", 10);
 	assert_int_equal(mount("/data"), 0);
@@ -87,8 +86,7 @@ static void after_unmount_nothing_is_there(void **state ATTR_UNUSED)
 }
 
 /* The root keeps its id: an answer about the one is nothing about the other. */
-static void a_late_answer_is_not_taken_for_another_mounts(
-	void **state ATTR_UNUSED)
+static void a_late_answer_is_not_taken_for_another_mounts(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 	const struct list_request req = { .path = bytes("/") };
@@ -113,8 +111,7 @@ static void a_late_answer_is_not_taken_for_another_mounts(
 	fake_ufs_free(other);
 }
 
-static void a_crash_while_a_mount_is_checked_harms_nothing(
-	void **state ATTR_UNUSED)
+static void a_crash_while_a_mount_is_checked_harms_nothing(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 	const struct mount_request req = { .path = str("/data"),
@@ -135,7 +132,7 @@ static void a_crash_while_a_mount_is_checked_harms_nothing(
 	assert_int_equal(mount("/data"), 0);
 }
 
-static void a_secret_must_come_sealed(void **state ATTR_UNUSED)
+static void a_secret_must_come_sealed(void **)
 {
 	const struct mount_option open = { str("aws.secretKey"),
 					   str("hunter2"),
@@ -147,7 +144,7 @@ static void a_secret_must_come_sealed(void **state ATTR_UNUSED)
 	assert_null(strstr(f.text, "hunter2"));
 }
 
-static void the_dump_shows_records_without_keys(void **state ATTR_UNUSED)
+static void the_dump_shows_records_without_keys(void **)
 {
 	const char *secret = "hunter2";
 	uint8_t sealed[64], purpose[SECRET_KEY_LEN];
@@ -167,7 +164,7 @@ static void the_dump_shows_records_without_keys(void **state ATTR_UNUSED)
 }
 
 /* A checkpoint is the arena as it is. */
-static void a_checkpoint_has_no_key(void **state ATTR_UNUSED)
+static void a_checkpoint_has_no_key(void **)
 {
 	const char *secret = "hunter2";
 	const void *image;
@@ -186,8 +183,7 @@ static void a_checkpoint_has_no_key(void **state ATTR_UNUSED)
 	assert_non_null(memmem(image, len, sealed, option.sealed.len));
 }
 
-static void an_option_sealed_with_another_key_is_refused(
-	void **state ATTR_UNUSED)
+static void an_option_sealed_with_another_key_is_refused(void **)
 {
 	uint8_t sealed[64] = { 1 };
 	const struct mount_option option = { .key = str("aws.secretKey"),
@@ -250,8 +246,7 @@ static const char *first_mount(void)
 	return f.text;
 }
 
-static void an_update_changes_what_it_names_and_nothing_else(
-	void **state ATTR_UNUSED)
+static void an_update_changes_what_it_names_and_nothing_else(void **)
 {
 	const struct mount_option was[] = { { str("a"), str("1"), { 0 } },
 					    { str("b"), str("2"), { 0 } } };
@@ -287,7 +282,7 @@ static void an_update_changes_what_it_names_and_nothing_else(
 	assert_string_equal(first_mount(), "0:0:077 a=1");
 }
 
-static void an_update_that_fails_changes_nothing(void **state ATTR_UNUSED)
+static void an_update_that_fails_changes_nothing(void **)
 {
 	const struct mount_option b = { str("b"), str("3"), { 0 } };
 	const struct mount_option open = { str("aws.secretKey"),
@@ -309,7 +304,7 @@ static void an_update_that_fails_changes_nothing(void **state ATTR_UNUSED)
 }
 
 /* It was asked for before, and is journalled after. */
-static void an_update_never_mounts_what_is_gone(void **state ATTR_UNUSED)
+static void an_update_never_mounts_what_is_gone(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 	const struct update_mount_request req = {
@@ -330,7 +325,7 @@ static void an_update_never_mounts_what_is_gone(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data", false), -ENOENT);
 }
 
-static void updates_at_a_time_change_what_each_names(void **state ATTR_UNUSED)
+static void updates_at_a_time_change_what_each_names(void **)
 {
 	const struct update_mount_request uid = { .origin = { 9, 1000 },
 						  .path = str("/data"),
@@ -354,8 +349,7 @@ static void updates_at_a_time_change_what_each_names(void **state ATTR_UNUSED)
 }
 
 /* Who asks again has not got the answer; it may be another master's. */
-static void an_update_asked_for_again_gets_its_first_answer(
-	void **state ATTR_UNUSED)
+static void an_update_asked_for_again_gets_its_first_answer(void **)
 {
 	const struct update_mount_request req = { .origin = { 9, 1000 },
 						  .path = str("/data"),

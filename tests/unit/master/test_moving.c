@@ -53,8 +53,7 @@ static void put_all(const char *const *paths)
 
 #define PUT(...) put_all((const char *const[]){ __VA_ARGS__, NULL })
 
-static void a_renamed_directory_is_usable_before_it_is_moved(
-	void **state ATTR_UNUSED)
+static void a_renamed_directory_is_usable_before_it_is_moved(void **)
 {
 	PUT("raw/a", "raw/b", "raw/sub/c", "raw/sub/d");
 	stop_workers();
@@ -70,8 +69,7 @@ static void a_renamed_directory_is_usable_before_it_is_moved(
 					    "ready/sub/d ready/sub/e ");
 }
 
-static void names_that_were_removed_on_the_way_do_not_come_back(
-	void **state ATTR_UNUSED)
+static void names_that_were_removed_on_the_way_do_not_come_back(void **)
 {
 	PUT("a/1", "a/2", "a/3", "a/4", "a/5", "a/sub/x");
 	stop_workers();
@@ -85,8 +83,7 @@ static void names_that_were_removed_on_the_way_do_not_come_back(
 	assert_string_equal(names_in("/m/c"), "4 5 ");
 }
 
-static void a_new_directory_at_the_old_name_hides_nothing(
-	void **state ATTR_UNUSED)
+static void a_new_directory_at_the_old_name_hides_nothing(void **)
 {
 	PUT("a/1", "a/2", "other");
 	stop_workers();
@@ -98,8 +95,7 @@ static void a_new_directory_at_the_old_name_hides_nothing(
 	assert_string_equal(names_in("/m/a"), "");
 }
 
-static void an_earlier_directory_at_the_new_name_does_not_show(
-	void **state ATTR_UNUSED)
+static void an_earlier_directory_at_the_new_name_does_not_show(void **)
 {
 	PUT("a/new", "b/old");
 	stop_workers();
@@ -110,7 +106,7 @@ static void an_earlier_directory_at_the_new_name_does_not_show(
 }
 
 static void directories_that_change_places_with_their_parents_are_listed(
-	void **state ATTR_UNUSED)
+	void **)
 {
 	PUT("a/b/x");
 	assert_string_equal(names_in("/m/a/b"), "x ");
@@ -162,7 +158,7 @@ static void assert_versions(const char *top, unsigned dir)
 
 /* Listing pages are delayed, so files are copied before their page arrives. */
 static void listings_during_two_moves_have_every_file_in_its_last_version(
-	void **state ATTR_UNUSED)
+	void **)
 {
 	const struct fake_ufs_faults slow = {
 		.min_ms = 5, .max_ms = 40, .page = 150, .list_back_ms = 150

@@ -9,13 +9,13 @@
 
 static struct negative n;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	negative_init(&n, TTL_MS);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	negative_close(&n);
 	return 0;
@@ -31,7 +31,7 @@ static bool has(uint64_t dir, const char *name, uint64_t now_ms)
 	return negative_has(&n, dir, name, strlen(name), now_ms);
 }
 
-static void a_name_is_absent_for_its_time(void **state ATTR_UNUSED)
+static void a_name_is_absent_for_its_time(void **)
 {
 	assert_false(has(1, "a", 100));
 	add(1, "a", 100);
@@ -40,7 +40,7 @@ static void a_name_is_absent_for_its_time(void **state ATTR_UNUSED)
 	assert_false(has(1, "a", 100 + TTL_MS));
 }
 
-static void only_in_its_directory(void **state ATTR_UNUSED)
+static void only_in_its_directory(void **)
 {
 	add(1, "a", 0);
 	assert_false(has(2, "a", 0));
@@ -48,14 +48,14 @@ static void only_in_its_directory(void **state ATTR_UNUSED)
 	assert_false(has(1, "", 0));
 }
 
-static void added_again_it_lasts_longer(void **state ATTR_UNUSED)
+static void added_again_it_lasts_longer(void **)
 {
 	add(1, "a", 0);
 	add(1, "a", 3000);
 	assert_true(has(1, "a", 3000 + TTL_MS - 1));
 }
 
-static void the_oldest_go_when_there_are_too_many(void **state ATTR_UNUSED)
+static void the_oldest_go_when_there_are_too_many(void **)
 {
 	char name[16];
 	int i;

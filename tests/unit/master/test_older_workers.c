@@ -64,7 +64,7 @@ static bool is_theirs(const char *path)
 	return !fake_ufs_stat(f.bucket, path, &st) && st.size == THEIRS;
 }
 
-static void a_condition_is_never_ignored(void **state ATTR_UNUSED)
+static void a_condition_is_never_ignored(void **)
 {
 	know_only_plain_writes();
 	create_exclusively("lock");
@@ -80,7 +80,7 @@ static void a_condition_is_never_ignored(void **state ATTR_UNUSED)
 	assert_non_null(strstr(bucket_paths(), ".conflict-"));
 }
 
-static void files_are_kept_until_the_upgrade(void **state ATTR_UNUSED)
+static void files_are_kept_until_the_upgrade(void **)
 {
 	know_only_plain_writes();
 	write_file("a", 1, 10, FIRST);

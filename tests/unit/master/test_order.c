@@ -38,12 +38,12 @@ static void add(struct test_op *s, uint32_t mount, const char *path,
 	order_add(&order, &s->e, mount, paths, s->n_paths);
 }
 
-static void on_freed(void *owner ATTR_UNUSED, struct order_entry *e)
+static void on_freed(void *, struct order_entry *e)
 {
 	container_of(e, struct test_op, e)->freed++;
 }
 
-static void on_seen(void *owner ATTR_UNUSED, struct order_entry *e)
+static void on_seen(void *, struct order_entry *e)
 {
 	container_of(e, struct test_op, e)->seen++;
 }
@@ -64,8 +64,7 @@ static void drop_all(struct test_op *ops, size_t n)
 	order = (struct order){ 0 };
 }
 
-static void ops_on_other_paths_or_mounts_run_in_parallel(
-	void **state ATTR_UNUSED)
+static void ops_on_other_paths_or_mounts_run_in_parallel(void **)
 {
 	struct test_op s[4];
 	unsigned i;
@@ -81,8 +80,7 @@ static void ops_on_other_paths_or_mounts_run_in_parallel(
 	drop_all(s, 4);
 }
 
-static void a_move_waits_for_descendants_and_blocks_both_paths(
-	void **state ATTR_UNUSED)
+static void a_move_waits_for_descendants_and_blocks_both_paths(void **)
 {
 	struct test_op s[4];
 
@@ -164,7 +162,7 @@ static void check_against_the_rule(struct test_op *s, size_t n,
 	}
 }
 
-static void random_ops_follow_the_overlap_rule(void **state ATTR_UNUSED)
+static void random_ops_follow_the_overlap_rule(void **)
 {
 	struct test_op s[40];
 	char path[32], to[32];
@@ -187,8 +185,7 @@ static void random_ops_follow_the_overlap_rule(void **state ATTR_UNUSED)
 
 /* This would take minutes if each operation took time proportional to the
  * number of others. */
-static void many_ops_behind_a_move_are_unblocked_once_each(
-	void **state ATTR_UNUSED)
+static void many_ops_behind_a_move_are_unblocked_once_each(void **)
 {
 	const size_t n = 200001;
 	struct test_op *s = mem_array(n, sizeof(*s));

@@ -146,8 +146,7 @@ static void an_exclusive_create_after_a_removal_is_an_overwrite(void **state)
 	assert_true(is_theirs("d/f") && has_conflict());
 }
 
-static void on_finalized(struct rpc_pending *p, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_finalized(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -252,8 +251,7 @@ static void checks_of_a_silent_storage_are_bounded(void **state)
 
 /* ---- removals behind a conflict ---- */
 
-static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
-			  uint64_t size ATTR_UNUSED)
+static uint64_t upload_ms(void *, const char *path, uint64_t)
 {
 	return strstr(path, "2/shard") ? SLOW_MS : 0;
 }

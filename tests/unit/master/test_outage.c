@@ -74,8 +74,7 @@ static int list_as(const char *path, bool writer)
 	return await();
 }
 
-static void on_any(struct rpc_pending *p, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -117,8 +116,7 @@ static void assert_set_aside(const char *path, uint64_t content)
 	assert_int_equal(n, 1);
 }
 
-static void only_the_first_change_waits_for_a_storage_that_hangs(
-	void **state ATTR_UNUSED)
+static void only_the_first_change_waits_for_a_storage_that_hangs(void **)
 {
 	uint64_t began_ms;
 
@@ -143,7 +141,7 @@ static void only_the_first_change_waits_for_a_storage_that_hangs(
 	assert_false(bucket_has("run"));
 }
 
-static void only_writers_get_an_unchecked_result(void **state ATTR_UNUSED)
+static void only_writers_get_an_unchecked_result(void **)
 {
 	uint64_t dir;
 
@@ -164,7 +162,7 @@ static void only_writers_get_an_unchecked_result(void **state ATTR_UNUSED)
 	assert_int_equal(looked_up.attr.length, 10);
 }
 
-static void a_directory_made_unchecked_hides_nothing(void **state ATTR_UNUSED)
+static void a_directory_made_unchecked_hides_nothing(void **)
 {
 	fake_ufs_put(f.bucket, "run/old", 10);
 	bucket_down();
@@ -179,8 +177,7 @@ static void a_directory_made_unchecked_hides_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void removing_an_unchecked_directory_deletes_nothing_unseen(
-	void **state ATTR_UNUSED)
+static void removing_an_unchecked_directory_deletes_nothing_unseen(void **)
 {
 	fake_ufs_put(f.bucket, "run/old", 10);
 	bucket_down();
@@ -194,8 +191,7 @@ static void removing_an_unchecked_directory_deletes_nothing_unseen(
 	assert_int_equal(stat_path("/m/run/old", false), 0);
 }
 
-static void a_directory_renamed_unchecked_overwrites_and_hides_nothing(
-	void **state ATTR_UNUSED)
+static void a_directory_renamed_unchecked_overwrites_and_hides_nothing(void **)
 {
 	const uint64_t model = fake_ufs_put(f.bucket, "final/sub/model", 10);
 	const uint64_t index = fake_ufs_put(f.bucket, "final/index", 10);
@@ -218,7 +214,7 @@ static void a_directory_renamed_unchecked_overwrites_and_hides_nothing(
 	assert_int_equal(f.n, 3);
 }
 
-static void a_link_made_unchecked_deletes_no_object(void **state ATTR_UNUSED)
+static void a_link_made_unchecked_deletes_no_object(void **)
 {
 	const uint64_t content = fake_ufs_put(f.bucket, "latest", 10);
 
@@ -228,7 +224,7 @@ static void a_link_made_unchecked_deletes_no_object(void **state ATTR_UNUSED)
 	assert_set_aside("latest", content);
 }
 
-static void a_directory_made_unchecked_hides_no_file(void **state ATTR_UNUSED)
+static void a_directory_made_unchecked_hides_no_file(void **)
 {
 	const uint64_t content = fake_ufs_put(f.bucket, "out", 10);
 
@@ -266,8 +262,7 @@ static bool seems_missing(uint64_t dir)
 	return rv == -ENOENT;
 }
 
-static void a_directory_is_known_if_its_name_was_known_to_be_free(
-	void **state ATTR_UNUSED)
+static void a_directory_is_known_if_its_name_was_known_to_be_free(void **)
 {
 	fill("unlisted", 100);
 	assert_int_equal(list("/m"), 0);
@@ -291,8 +286,7 @@ static void a_directory_is_known_if_its_name_was_known_to_be_free(
 	bucket_up();
 }
 
-static void a_directory_that_may_have_lost_a_name_is_not_known(
-	void **state ATTR_UNUSED)
+static void a_directory_that_may_have_lost_a_name_is_not_known(void **)
 {
 	uint64_t top;
 
@@ -327,7 +321,7 @@ static uint64_t prepare_outage(uint64_t dir)
 	return l->n_lists - before;
 }
 
-static void a_written_directory_gets_one_page_once(void **state ATTR_UNUSED)
+static void a_written_directory_gets_one_page_once(void **)
 {
 	uint64_t small, large;
 
@@ -367,7 +361,7 @@ static uint64_t begin_large_root(unsigned names)
 	return root;
 }
 
-static void a_large_root_is_known_after_its_last_page(void **state ATTR_UNUSED)
+static void a_large_root_is_known_after_its_last_page(void **)
 {
 	const uint64_t root = begin_large_root(5500);
 
@@ -388,7 +382,7 @@ static void a_large_root_is_known_after_its_last_page(void **state ATTR_UNUSED)
 	bucket_up();
 }
 
-static void a_root_with_too_many_names_stays_unknown(void **state ATTR_UNUSED)
+static void a_root_with_too_many_names_stays_unknown(void **)
 {
 	const uint64_t root = begin_large_root(102000);
 	const uint64_t before = bucket()->lists;
@@ -401,8 +395,7 @@ static void a_root_with_too_many_names_stays_unknown(void **state ATTR_UNUSED)
 	bucket_up();
 }
 
-static void a_program_gets_no_old_pages_of_a_large_root(
-	void **state ATTR_UNUSED)
+static void a_program_gets_no_old_pages_of_a_large_root(void **)
 {
 	const uint64_t root = begin_large_root(5500);
 
@@ -414,7 +407,7 @@ static void a_program_gets_no_old_pages_of_a_large_root(
 	bucket_up();
 }
 
-static void an_event_adds_a_name_to_a_known_directory(void **state ATTR_UNUSED)
+static void an_event_adds_a_name_to_a_known_directory(void **)
 {
 	const schema_bytes name = bytes("late");
 	const struct look_at_request req = { { "bucket", 6 },
@@ -433,7 +426,7 @@ static void an_event_adds_a_name_to_a_known_directory(void **state ATTR_UNUSED)
 	bucket_up();
 }
 
-static void one_stalled_request_is_no_outage(void **state ATTR_UNUSED)
+static void one_stalled_request_is_no_outage(void **)
 {
 	struct lookup_request req = { .name = bytes("log"), .writer = true };
 
@@ -450,8 +443,7 @@ static void one_stalled_request_is_no_outage(void **state ATTR_UNUSED)
 	assert_int_equal(looked_up.attr.length, 10);
 }
 
-static void a_storage_that_is_known_to_be_slow_is_not_down(
-	void **state ATTR_UNUSED)
+static void a_storage_that_is_known_to_be_slow_is_not_down(void **)
 {
 	uint64_t dir;
 

@@ -46,12 +46,12 @@ static void check_older_page(bool again)
 	assert_int_equal(stat_path("/data/same", false), 0);
 }
 
-static void an_older_page_takes_nothing_back(void **state ATTR_UNUSED)
+static void an_older_page_takes_nothing_back(void **)
 {
 	check_older_page(false);
 }
 
-static void an_older_page_of_a_refresh_neither(void **state ATTR_UNUSED)
+static void an_older_page_of_a_refresh_neither(void **)
 {
 	check_older_page(true);
 }
@@ -86,12 +86,12 @@ static void check_older_lookup(bool again)
 	assert_int_equal(f.n, 1);
 }
 
-static void a_refresh_is_not_undone_by_an_older_lookup(void **state ATTR_UNUSED)
+static void a_refresh_is_not_undone_by_an_older_lookup(void **)
 {
 	check_older_lookup(false);
 }
 
-static void a_later_refresh_neither(void **state ATTR_UNUSED)
+static void a_later_refresh_neither(void **)
 {
 	check_older_lookup(true);
 }
@@ -108,7 +108,7 @@ static void list_four(void)
 }
 
 /* A lookup that begins within a refresh and ends after it. */
-static void a_refresh_that_has_ended_is_not_undone(void **state ATTR_UNUSED)
+static void a_refresh_that_has_ended_is_not_undone(void **)
 {
 	const struct fake_ufs_faults slow = { .page = 2,
 					      .list_back_ms = 50,
@@ -137,8 +137,7 @@ static void a_refresh_that_has_ended_is_not_undone(void **state ATTR_UNUSED)
 
 /* What one path was found to be is on its way into the journal, while a page
  * that was asked for later says otherwise. */
-static void a_later_page_is_not_undone_by_a_lookup_on_its_way(
-	void **state ATTR_UNUSED)
+static void a_later_page_is_not_undone_by_a_lookup_on_its_way(void **)
 {
 	const struct fake_ufs_faults slow = { .page = 2, .list_back_ms = 50 };
 	const struct stat_request look = { .path = bytes("/data/d"),
@@ -191,7 +190,7 @@ static void check_overtaken_lookup(const char *name, unsigned back_ms,
 	assert_int_equal(f.calls, 2);
 }
 
-static void a_page_is_not_undone_by_an_older_lookup(void **state ATTR_UNUSED)
+static void a_page_is_not_undone_by_an_older_lookup(void **)
 {
 	list_four();
 	check_overtaken_lookup("b", 90, false);
@@ -199,7 +198,7 @@ static void a_page_is_not_undone_by_an_older_lookup(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 77);
 }
 
-static void a_page_of_a_first_listing_neither(void **state ATTR_UNUSED)
+static void a_page_of_a_first_listing_neither(void **)
 {
 	fake_ufs_put(f.bucket, "a", 1);
 	fake_ufs_put(f.bucket, "c", 1);
@@ -211,7 +210,7 @@ static void a_page_of_a_first_listing_neither(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 4);
 }
 
-static void a_page_that_lacks_a_name_neither(void **state ATTR_UNUSED)
+static void a_page_that_lacks_a_name_neither(void **)
 {
 	list_four();
 	check_overtaken_lookup("b", 90, true);
@@ -221,7 +220,7 @@ static void a_page_that_lacks_a_name_neither(void **state ATTR_UNUSED)
 }
 
 /* Answers take longer than pages; no more than a few may overtake one. */
-static void a_lookup_waits_for_few_pages_of_a_listing(void **state ATTR_UNUSED)
+static void a_lookup_waits_for_few_pages_of_a_listing(void **)
 {
 	const struct fake_ufs_faults slow = { .page = 2,
 					      .list_back_ms = 10,
@@ -274,7 +273,7 @@ static void look_while_listed(bool refresh)
 	sim_run(f.loop, 100);
 }
 
-static void a_page_answers_a_lookup_that_waits(void **state ATTR_UNUSED)
+static void a_page_answers_a_lookup_that_waits(void **)
 {
 	uint64_t stats = n_stats();
 
@@ -287,7 +286,7 @@ static void a_page_answers_a_lookup_that_waits(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 77);
 }
 
-static void but_not_one_that_wants_what_is_there_now(void **state ATTR_UNUSED)
+static void but_not_one_that_wants_what_is_there_now(void **)
 {
 	look_while_listed(true);
 	assert_int_equal(f.calls, 1); /* the listing's */
@@ -299,7 +298,7 @@ static void but_not_one_that_wants_what_is_there_now(void **state ATTR_UNUSED)
 
 /* It waits for the answer of an older one, which fails, and asks then: the page
  * was asked for before it came. */
-static void nor_one_that_waited_for_another(void **state ATTR_UNUSED)
+static void nor_one_that_waited_for_another(void **)
 {
 	const struct fake_ufs_faults late = { .min_ms = 100, .max_ms = 100 };
 	const struct fake_ufs_faults back = { .list_back_ms = 300,
@@ -333,7 +332,7 @@ static void nor_one_that_waited_for_another(void **state ATTR_UNUSED)
 
 /* Two lookups, of which the second begins a listing, while what the first found
  * travels. */
-static void a_listing_by_the_way_is_not_undone_either(void **state ATTR_UNUSED)
+static void a_listing_by_the_way_is_not_undone_either(void **)
 {
 	const struct fake_ufs_faults slow = { .list_back_ms = 300,
 					      .stat_back_ms = 100 };

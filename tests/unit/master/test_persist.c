@@ -26,8 +26,7 @@ static void slow_bucket(unsigned ms)
 
 /* ---- timing ---- */
 
-static void a_file_is_put_a_short_while_after_its_commit(
-	void **state ATTR_UNUSED)
+static void a_file_is_put_a_short_while_after_its_commit(void **)
 {
 	const uint64_t before = metric_value(METRIC_persisted_bytes);
 
@@ -44,15 +43,13 @@ static void a_file_is_put_a_short_while_after_its_commit(
 	assert_int_equal(op_totals().settled, op_totals().made);
 }
 
-static uint64_t delay_bulk(void *owner ATTR_UNUSED, const char *path,
-			   uint64_t size ATTR_UNUSED)
+static uint64_t delay_bulk(void *, const char *path, uint64_t)
 {
 	return strncmp(path, "bulk", 4) ? 0 : 1000;
 }
 
 /* The upload of e/g waits for the rename, which waits for the upload of d/f. */
-static void a_wait_expedites_ops_that_block_it_indirectly(
-	void **state ATTR_UNUSED)
+static void a_wait_expedites_ops_that_block_it_indirectly(void **)
 {
 	enum { BULK = 1500 };
 	char path[32];
@@ -80,7 +77,7 @@ static void a_wait_expedites_ops_that_block_it_indirectly(
 	assert_in_range(bucket()->puts, 2, BULK - 1);
 }
 
-static void temporary_files_cost_the_storage_nothing(void **state ATTR_UNUSED)
+static void temporary_files_cost_the_storage_nothing(void **)
 {
 	write_file("lock", 1, 10, FIRST);
 	write_file("tmp", 2, 10, FIRST);
@@ -93,8 +90,7 @@ static void temporary_files_cost_the_storage_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->copies + bucket()->removes, 0);
 }
 
-static void a_constantly_changing_file_is_put_periodically(
-	void **state ATTR_UNUSED)
+static void a_constantly_changing_file_is_put_periodically(void **)
 {
 	uint64_t i;
 
@@ -107,7 +103,7 @@ static void a_constantly_changing_file_is_put_periodically(
 	assert_stored("db", 140, 100);
 }
 
-static void low_space_on_a_worker_skips_the_delay(void **state ATTR_UNUSED)
+static void low_space_on_a_worker_skips_the_delay(void **)
 {
 	write_file("a", 1, 100, FIRST);
 	persister_hurry(&f.master.master->term->persister, 1);
@@ -116,8 +112,7 @@ static void low_space_on_a_worker_skips_the_delay(void **state ATTR_UNUSED)
 }
 
 /* The master cannot know whether the file's writer is still alive. */
-static void a_file_without_a_commit_is_put_only_if_it_is_named(
-	void **state ATTR_UNUSED)
+static void a_file_without_a_commit_is_put_only_if_it_is_named(void **)
 {
 	const uint64_t slow = create("slow", S_IFREG | 0644, true);
 
@@ -131,7 +126,7 @@ static void a_file_without_a_commit_is_put_only_if_it_is_named(
 	assert_string_equal(bucket_paths(), "empty slow ");
 }
 
-static void many_files_are_put_in_parallel(void **state ATTR_UNUSED)
+static void many_files_are_put_in_parallel(void **)
 {
 	char path[32];
 	unsigned i;
@@ -150,7 +145,7 @@ static void many_files_are_put_in_parallel(void **state ATTR_UNUSED)
 
 /* ---- clients that wait ---- */
 
-static void a_wait_returns_as_soon_as_the_put_ends(void **state ATTR_UNUSED)
+static void a_wait_returns_as_soon_as_the_put_ends(void **)
 {
 	write_file("a", 1, 100, FIRST);
 	write_file("other", 2, 100, FIRST);
@@ -160,7 +155,7 @@ static void a_wait_returns_as_soon_as_the_put_ends(void **state ATTR_UNUSED)
 	assert_in_range(persist("a"), 0, 3);
 }
 
-static void a_wait_covers_a_commit_made_during_a_put(void **state ATTR_UNUSED)
+static void a_wait_covers_a_commit_made_during_a_put(void **)
 {
 	write_file("a", 1, 100, FIRST);
 	slow_bucket(1500);
@@ -170,7 +165,7 @@ static void a_wait_covers_a_commit_made_during_a_put(void **state ATTR_UNUSED)
 	assert_stored("a", 2, 200);
 }
 
-static void later_changes_are_not_waited_for(void **state ATTR_UNUSED)
+static void later_changes_are_not_waited_for(void **)
 {
 	struct persist_reply r;
 
@@ -185,7 +180,7 @@ static void later_changes_are_not_waited_for(void **state ATTR_UNUSED)
 	assert_stored("a", 1, 100);
 }
 
-static void must_cache_files_are_put_only_on_request(void **state ATTR_UNUSED)
+static void must_cache_files_are_put_only_on_request(void **)
 {
 	create("d", S_IFDIR | 0755, false);
 	commit(create("d/a", S_IFREG | 0644, true), 1, 10, FIRST,
@@ -196,16 +191,14 @@ static void must_cache_files_are_put_only_on_request(void **state ATTR_UNUSED)
 	assert_stored("d/a", 1, 10);
 }
 
-static void a_file_that_is_being_written_is_not_put_empty(
-	void **state ATTR_UNUSED)
+static void a_file_that_is_being_written_is_not_put_empty(void **)
 {
 	create("a", S_IFREG | 0644, true);
 	assert_true(persist_once("", true, 0).done);
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void a_wait_for_one_file_overtakes_a_long_backlog(
-	void **state ATTR_UNUSED)
+static void a_wait_for_one_file_overtakes_a_long_backlog(void **)
 {
 	enum { FILES = 22000 };
 	struct persist_reply r;
@@ -231,7 +224,7 @@ static void a_wait_for_one_file_overtakes_a_long_backlog(
 	assert_int_equal(op_totals().made, op_totals().ended);
 }
 
-static void a_missing_path_is_refused(void **state ATTR_UNUSED)
+static void a_missing_path_is_refused(void **)
 {
 	const struct persist_request req = { .at = { NAMESPACE_ROOT,
 						     bytes("m/nothing") } };
@@ -271,8 +264,7 @@ static unsigned count_below(const char *dir)
 	return n;
 }
 
-static void a_renamed_file_is_moved_and_keeps_its_version(
-	void **state ATTR_UNUSED)
+static void a_renamed_file_is_moved_and_keeps_its_version(void **)
 {
 	uint64_t id;
 
@@ -290,7 +282,7 @@ static void a_renamed_file_is_moved_and_keeps_its_version(
 	assert_int_equal(f.id, id);
 }
 
-static void a_directory_of_keys_is_moved_in_pages(void **state ATTR_UNUSED)
+static void a_directory_of_keys_is_moved_in_pages(void **)
 {
 	struct persist_reply r = { 0 };
 	uint64_t id, moved = 0;
@@ -313,7 +305,7 @@ static void a_directory_of_keys_is_moved_in_pages(void **state ATTR_UNUSED)
 	assert_int_equal(f.id, id);
 }
 
-static void a_move_loses_no_file_whatever_fails(void **state ATTR_UNUSED)
+static void a_move_loses_no_file_whatever_fails(void **)
 {
 	fill_tree(60);
 	fake_ufs_set(f.bucket,
@@ -329,8 +321,7 @@ static void a_move_loses_no_file_whatever_fails(void **state ATTR_UNUSED)
 	assert_int_equal(count_below("e/"), 60);
 }
 
-static void a_file_that_changes_before_its_copy_is_moved_as_it_is_then(
-	void **state ATTR_UNUSED)
+static void a_file_that_changes_before_its_copy_is_moved_as_it_is_then(void **)
 {
 	uint64_t content;
 
@@ -345,7 +336,7 @@ static void a_file_that_changes_before_its_copy_is_moved_as_it_is_then(
 	assert_int_equal(count_below("d/"), 0);
 }
 
-static void a_move_continues_under_the_next_leader(void **state ATTR_UNUSED)
+static void a_move_continues_under_the_next_leader(void **)
 {
 	fill_tree(2500);
 	slow_bucket(50);
@@ -360,8 +351,7 @@ static void a_move_continues_under_the_next_leader(void **state ATTR_UNUSED)
 	assert_in_range(bucket()->copies, 2500, 3500);
 }
 
-static void a_directory_is_renamed_natively_where_supported(
-	void **state ATTR_UNUSED)
+static void a_directory_is_renamed_natively_where_supported(void **)
 {
 	fill_tree(30);
 	move("d", "e");
@@ -372,8 +362,7 @@ static void a_directory_is_renamed_natively_where_supported(
 	assert_stored("e/new", 1, 10);
 }
 
-static void a_directory_is_merged_with_one_that_others_made(
-	void **state ATTR_UNUSED)
+static void a_directory_is_merged_with_one_that_others_made(void **)
 {
 	fill_tree(3);
 	fake_ufs_hold(f.bucket, true);
@@ -386,7 +375,7 @@ static void a_directory_is_merged_with_one_that_others_made(
 		    bucket_has("e/1/0002"));
 }
 
-static void deletes_are_batched(void **state ATTR_UNUSED)
+static void deletes_are_batched(void **)
 {
 	char path[32];
 	unsigned i;
@@ -402,7 +391,7 @@ static void deletes_are_batched(void **state ATTR_UNUSED)
 	assert_in_range(bucket()->removes, 1, 60);
 }
 
-static void removing_a_tree_deletes_unlisted_files_too(void **state ATTR_UNUSED)
+static void removing_a_tree_deletes_unlisted_files_too(void **)
 {
 	fill_tree(2500);
 	fake_ufs_put(f.bucket, "dd", 10);
@@ -416,8 +405,7 @@ static void removing_a_tree_deletes_unlisted_files_too(void **state ATTR_UNUSED)
 	assert_int_equal(count_below("d/f"), 0);
 }
 
-static void an_unstorable_symlink_deletes_the_file_it_replaces(
-	void **state ATTR_UNUSED)
+static void an_unstorable_symlink_deletes_the_file_it_replaces(void **)
 {
 	write_file("a", 1, 10, FIRST);
 	persist("a");
@@ -429,8 +417,7 @@ static void an_unstorable_symlink_deletes_the_file_it_replaces(
 	assert_true(S_ISLNK(f.mode));
 }
 
-static void directories_links_and_modes_reach_a_file_system(
-	void **state ATTR_UNUSED)
+static void directories_links_and_modes_reach_a_file_system(void **)
 {
 	struct ufs_stat st;
 
@@ -446,7 +433,7 @@ static void directories_links_and_modes_reach_a_file_system(
 	assert_int_equal(bucket()->puts, 1);
 }
 
-static void a_rename_to_an_unsupported_name_is_refused(void **state ATTR_UNUSED)
+static void a_rename_to_an_unsupported_name_is_refused(void **)
 {
 	write_file("a", 1, 10, FIRST);
 	persist("a");
@@ -473,8 +460,7 @@ static void a_rename_to_an_unsupported_name_is_refused(void **state ATTR_UNUSED)
 
 /* ---- other writers of the storage ---- */
 
-static void files_deleted_by_another_writer_block_nothing(
-	void **state ATTR_UNUSED)
+static void files_deleted_by_another_writer_block_nothing(void **)
 {
 	write_file("a", 1, 10, FIRST);
 	write_file("b", 2, 10, FIRST);
@@ -491,8 +477,7 @@ static void files_deleted_by_another_writer_block_nothing(
 	assert_string_equal(bucket_paths(), "a ");
 }
 
-static void foreign_bytes_that_were_moved_are_another_version(
-	void **state ATTR_UNUSED)
+static void foreign_bytes_that_were_moved_are_another_version(void **)
 {
 	uint64_t id;
 
@@ -508,8 +493,7 @@ static void foreign_bytes_that_were_moved_are_another_version(
 	assert_int_not_equal(f.id, id);
 }
 
-static void a_file_with_a_foreign_directory_in_its_way_can_be_renamed(
-	void **state ATTR_UNUSED)
+static void a_file_with_a_foreign_directory_in_its_way_can_be_renamed(void **)
 {
 	write_file("a", 1, 10, FIRST);
 	fake_ufs_put(f.bucket, "a/theirs", 10);
@@ -520,8 +504,7 @@ static void a_file_with_a_foreign_directory_in_its_way_can_be_renamed(
 	assert_true(bucket_has("a/theirs"));
 }
 
-static void a_listing_from_before_a_put_does_not_forget_the_file(
-	void **state ATTR_UNUSED)
+static void a_listing_from_before_a_put_does_not_forget_the_file(void **)
 {
 	const struct list_request req = { .path = bytes("/m"),
 					  .refresh = true };
@@ -546,7 +529,7 @@ static void a_listing_from_before_a_put_does_not_forget_the_file(
 
 /* Another writer replaces the object just after the put has ended.  A job
  * resolves its path anew, and may list anything below it afterwards. */
-static void a_refresh_sees_a_change_right_after_a_put(void **state ATTR_UNUSED)
+static void a_refresh_sees_a_change_right_after_a_put(void **)
 {
 	const char *const tops[] = { "/", "/m", "/m/d", NULL };
 
@@ -570,8 +553,7 @@ static void a_refresh_sees_a_change_right_after_a_put(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_slow_listing_elsewhere_does_not_delay_settling(
-	void **state ATTR_UNUSED)
+static void a_slow_listing_elsewhere_does_not_delay_settling(void **)
 {
 	const struct list_request req = { .path = bytes("/other") };
 	struct rpc_pending listing = { .fd = -1 };

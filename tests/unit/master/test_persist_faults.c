@@ -39,8 +39,7 @@ static void begin_slow_put(unsigned workers, unsigned ms)
 	set_bucket(0, 0);
 }
 
-static void an_unreachable_storage_is_reported_and_retried_forever(
-	void **state ATTR_UNUSED)
+static void an_unreachable_storage_is_reported_and_retried_forever(void **)
 {
 	struct persist_reply r;
 
@@ -60,7 +59,7 @@ static void an_unreachable_storage_is_reported_and_retried_forever(
 	assert_string_equal(warnings(), "");
 }
 
-static void many_failing_ops_do_not_flood_a_storage(void **state ATTR_UNUSED)
+static void many_failing_ops_do_not_flood_a_storage(void **)
 {
 	char path[32];
 	unsigned i;
@@ -77,7 +76,7 @@ static void many_failing_ops_do_not_flood_a_storage(void **state ATTR_UNUSED)
 	assert_stored("199", 199, 10);
 }
 
-static void another_holder_takes_over_and_tidies_up(void **state ATTR_UNUSED)
+static void another_holder_takes_over_and_tidies_up(void **)
 {
 	begin_slow_put(BOTH, 3000);
 	worker_crash(0);
@@ -88,7 +87,7 @@ static void another_holder_takes_over_and_tidies_up(void **state ATTR_UNUSED)
 }
 
 static void another_worker_uploads_if_the_holder_cannot_reach_the_storage(
-	void **state ATTR_UNUSED)
+	void **)
 {
 	worker_blind(0);
 	write_file("a", 1, 100, FIRST);
@@ -97,7 +96,7 @@ static void another_worker_uploads_if_the_holder_cannot_reach_the_storage(
 	assert_stored("a", 1, 100);
 }
 
-static void a_lost_file_waits_and_blocks_nothing(void **state ATTR_UNUSED)
+static void a_lost_file_waits_and_blocks_nothing(void **)
 {
 	create("d", S_IFDIR | 0755, false);
 	write_file("d/old", 3, 100, SECOND);
@@ -131,8 +130,7 @@ static void write_log_again(void)
 	write_file("log", 3, 200, FIRST);
 }
 
-static void a_rotated_log_keeps_its_stored_copy_while_it_is_lost(
-	void **state ATTR_UNUSED)
+static void a_rotated_log_keeps_its_stored_copy_while_it_is_lost(void **)
 {
 	write_log_again();
 	worker_crash(0);
@@ -149,8 +147,7 @@ static void a_rotated_log_keeps_its_stored_copy_while_it_is_lost(
 	assert_string_equal(warnings(), "");
 }
 
-static void a_lost_file_that_was_renamed_can_be_removed(
-	void **state ATTR_UNUSED)
+static void a_lost_file_that_was_renamed_can_be_removed(void **)
 {
 	write_log_again();
 	worker_crash(0);
@@ -164,7 +161,7 @@ static void a_lost_file_that_was_renamed_can_be_removed(
 	assert_stored("log", 3, 100);
 }
 
-static void the_put_of_a_rename_survives_an_outage(void **state ATTR_UNUSED)
+static void the_put_of_a_rename_survives_an_outage(void **)
 {
 	write_log_again();
 	set_bucket(0, -ECONNREFUSED);
@@ -178,7 +175,7 @@ static void the_put_of_a_rename_survives_an_outage(void **state ATTR_UNUSED)
 	assert_stored("older", 3, 200);
 }
 
-static void a_lost_file_can_be_removed(void **state ATTR_UNUSED)
+static void a_lost_file_can_be_removed(void **)
 {
 	write_file("a", 7, 100, SECOND);
 	persist("a");
@@ -189,8 +186,7 @@ static void a_lost_file_can_be_removed(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void the_put_of_a_file_that_is_removed_is_cancelled(
-	void **state ATTR_UNUSED)
+static void the_put_of_a_file_that_is_removed_is_cancelled(void **)
 {
 	begin_slow_put(FIRST, 600000);
 	take_away("a", REMOVE_FILE);
@@ -199,8 +195,7 @@ static void the_put_of_a_file_that_is_removed_is_cancelled(
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void a_put_may_take_longer_than_one_fencing_lease(
-	void **state ATTR_UNUSED)
+static void a_put_may_take_longer_than_one_fencing_lease(void **)
 {
 	begin_slow_put(FIRST, 10 * FENCING_LEASE_MS);
 	persist("a");
@@ -208,7 +203,7 @@ static void a_put_may_take_longer_than_one_fencing_lease(
 	assert_int_equal(bucket()->discards, 0);
 }
 
-static void a_put_ends_when_its_fencing_lease_expires(void **state ATTR_UNUSED)
+static void a_put_ends_when_its_fencing_lease_expires(void **)
 {
 	begin_slow_put(FIRST, FENCING_LEASE_MS + 500);
 	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
@@ -231,8 +226,7 @@ static uint64_t first_worker_token(void)
 	return reply.permit;
 }
 
-static void the_lease_of_an_unanswered_call_is_never_renewed(
-	void **state ATTR_UNUSED)
+static void the_lease_of_an_unanswered_call_is_never_renewed(void **)
 {
 	uint64_t permit;
 
@@ -245,8 +239,7 @@ static void the_lease_of_an_unanswered_call_is_never_renewed(
 	assert_stored("a", 1, 100);
 }
 
-static void a_worker_that_is_cut_off_puts_no_old_bytes_over_new(
-	void **state ATTR_UNUSED)
+static void a_worker_that_is_cut_off_puts_no_old_bytes_over_new(void **)
 {
 	begin_slow_put(FIRST, 30000);
 	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
@@ -259,8 +252,7 @@ static void a_worker_that_is_cut_off_puts_no_old_bytes_over_new(
 	assert_stored("a", 2, 200);
 }
 
-static void a_suspended_worker_resurrects_no_deleted_file(
-	void **state ATTR_UNUSED)
+static void a_suspended_worker_resurrects_no_deleted_file(void **)
 {
 	begin_slow_put(FIRST, 200);
 	sim_stop(worker_loop(0));
@@ -272,8 +264,7 @@ static void a_suspended_worker_resurrects_no_deleted_file(
 }
 
 /* The worker's connection breaks, but the worker does not notice. */
-static void later_ops_wait_while_the_lease_of_a_put_may_be_valid(
-	void **state ATTR_UNUSED)
+static void later_ops_wait_while_the_lease_of_a_put_may_be_valid(void **)
 {
 	begin_slow_put(FIRST, FENCING_LEASE_MS - 1000);
 	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
@@ -286,7 +277,7 @@ static void later_ops_wait_while_the_lease_of_a_put_may_be_valid(
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void a_new_leader_finishes_what_the_last_began(void **state ATTR_UNUSED)
+static void a_new_leader_finishes_what_the_last_began(void **)
 {
 	create("d", S_IFDIR | 0755, false);
 	persist("d");
@@ -300,8 +291,7 @@ static void a_new_leader_finishes_what_the_last_began(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->discards, 1);
 }
 
-static void a_request_without_an_answer_is_given_time_to_land(
-	void **state ATTR_UNUSED)
+static void a_request_without_an_answer_is_given_time_to_land(void **)
 {
 	write_file("a", 1, 100, FIRST);
 	fake_ufs_lose(f.bucket, 1);
@@ -311,8 +301,7 @@ static void a_request_without_an_answer_is_given_time_to_land(
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void on_refused(struct rpc_pending *p, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_refused(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -334,8 +323,7 @@ static int execute_as(enum rpc_role role, const char *path, uint64_t permit)
 	return f.code;
 }
 
-static void only_an_op_with_the_leaders_fencing_token_is_executed(
-	void **state ATTR_UNUSED)
+static void only_an_op_with_the_leaders_fencing_token_is_executed(void **)
 {
 	fake_ufs_put(f.bucket, "d/a", 10);
 	assert_int_equal(execute_as(RPC_CLIENT, "d", 1), -EACCES);
@@ -345,7 +333,7 @@ static void only_an_op_with_the_leaders_fencing_token_is_executed(
 	assert_string_equal(bucket_paths(), "d/a ");
 }
 
-static void unmounting_discards_pending_ops(void **state ATTR_UNUSED)
+static void unmounting_discards_pending_ops(void **)
 {
 	const struct unmount_request req = { { 8, 1 }, str("/m"), true };
 
@@ -377,8 +365,7 @@ static void expect_stored_without_conflict(uint64_t content)
 	assert_stored("a", content, 100);
 }
 
-static void a_chmod_whose_answer_was_lost_causes_no_conflict(
-	void **state ATTR_UNUSED)
+static void a_chmod_whose_answer_was_lost_causes_no_conflict(void **)
 {
 	uint64_t id;
 
@@ -394,8 +381,7 @@ static void a_chmod_whose_answer_was_lost_causes_no_conflict(
 	expect_stored_without_conflict(2);
 }
 
-static void a_replaced_put_whose_answer_was_lost_causes_no_conflict(
-	void **state ATTR_UNUSED)
+static void a_replaced_put_whose_answer_was_lost_causes_no_conflict(void **)
 {
 	fake_ufs_lose(f.bucket, 1);
 	write_conditionally(1, 0);
@@ -406,8 +392,7 @@ static void a_replaced_put_whose_answer_was_lost_causes_no_conflict(
 }
 
 /* The copy succeeds, and the response to the delete is lost. */
-static void a_move_whose_last_answer_was_lost_causes_no_conflict(
-	void **state ATTR_UNUSED)
+static void a_move_whose_last_answer_was_lost_causes_no_conflict(void **)
 {
 	write_file("b", 1, 100, FIRST);
 	persist("");
@@ -445,7 +430,7 @@ static void move_and_lose_the_leader(bool exclusive, bool other_writer)
 	run(SOON_MS);
 }
 
-static void a_new_leader_recognizes_a_moved_file(void **state ATTR_UNUSED)
+static void a_new_leader_recognizes_a_moved_file(void **)
 {
 	move_and_lose_the_leader(false, false);
 	persist("");
@@ -453,8 +438,7 @@ static void a_new_leader_recognizes_a_moved_file(void **state ATTR_UNUSED)
 	expect_stored_without_conflict(2);
 }
 
-static void a_file_may_change_before_its_move_is_retried(
-	void **state ATTR_UNUSED)
+static void a_file_may_change_before_its_move_is_retried(void **)
 {
 	move_and_lose_the_leader(false, false);
 	write_conditionally(2, id_of("a"));
@@ -471,14 +455,12 @@ static void expect_conflict_after_foreign_move(bool exclusive)
 		1);
 }
 
-static void a_moved_file_of_another_writer_is_a_conflict(
-	void **state ATTR_UNUSED)
+static void a_moved_file_of_another_writer_is_a_conflict(void **)
 {
 	expect_conflict_after_foreign_move(false);
 }
 
-static void the_tag_of_a_conditional_move_hides_no_conflict(
-	void **state ATTR_UNUSED)
+static void the_tag_of_a_conditional_move_hides_no_conflict(void **)
 {
 	expect_conflict_after_foreign_move(true);
 }

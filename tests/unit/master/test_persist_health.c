@@ -50,7 +50,7 @@ static void assert_recovers(void)
 	assert_string_equal(warnings(), "");
 }
 
-static void a_storage_that_hangs_is_reported(void **state ATTR_UNUSED)
+static void a_storage_that_hangs_is_reported(void **)
 {
 	struct persist_reply r;
 
@@ -70,7 +70,7 @@ static void a_storage_that_hangs_is_reported(void **state ATTR_UNUSED)
 	assert_recovers();
 }
 
-static void a_retry_is_uploading_while_it_advances(void **state ATTR_UNUSED)
+static void a_retry_is_uploading_while_it_advances(void **)
 {
 	struct persist_reply r;
 
@@ -104,7 +104,7 @@ static void write_checkpoint(const char *dir, uint64_t content)
 
 /* Staged uploads, and those of a version that is rewritten, leave the counts
  * unchanged. */
-static void each_finished_upload_is_progress(void **state ATTR_UNUSED)
+static void each_finished_upload_is_progress(void **)
 {
 	struct persist_reply r;
 	unsigned uncounted = 0;
@@ -132,7 +132,7 @@ static void each_finished_upload_is_progress(void **state ATTR_UNUSED)
 	set_bucket(0, 0);
 }
 
-static void uploads_before_a_held_removal_are_progress(void **state ATTR_UNUSED)
+static void uploads_before_a_held_removal_are_progress(void **)
 {
 	unsigned uncounted = 0;
 	struct persist_reply r;
@@ -159,7 +159,7 @@ static void uploads_before_a_held_removal_are_progress(void **state ATTR_UNUSED)
 	set_bucket(0, 0);
 }
 
-static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
+static void a_slow_storage_is_not_reported(void **)
 {
 	char path[32];
 	unsigned i;
@@ -180,7 +180,7 @@ static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
 
 /* The log's uploads are abandoned and scheduled again, so the namespace sees a
  * new operation each time. */
-static void a_log_on_a_failing_storage_stays_reported(void **state ATTR_UNUSED)
+static void a_log_on_a_failing_storage_stays_reported(void **)
 {
 	unsigned s;
 
@@ -198,7 +198,7 @@ static void a_log_on_a_failing_storage_stays_reported(void **state ATTR_UNUSED)
 	assert_recovers();
 }
 
-static void the_age_of_a_log_outlasts_the_leader(void **state ATTR_UNUSED)
+static void the_age_of_a_log_outlasts_the_leader(void **)
 {
 	unsigned s;
 
@@ -217,7 +217,7 @@ static void the_age_of_a_log_outlasts_the_leader(void **state ATTR_UNUSED)
 }
 
 /* One command per second, for a year. */
-static void times_of_commands_stay_close(void **state ATTR_UNUSED)
+static void times_of_commands_stay_close(void **)
 {
 	static struct command_times times;
 	const uint64_t last = 365 * 86400;
@@ -231,14 +231,12 @@ static void times_of_commands_stay_close(void **state ATTR_UNUSED)
 	}
 }
 
-static bool always_holds(void *owner ATTR_UNUSED,
-			 const struct persist_op_view *op ATTR_UNUSED,
-			 bool awaited)
+static bool always_holds(void *, const struct persist_op_view *, bool awaited)
 {
 	return !awaited;
 }
 
-static void a_wait_for_readers_is_reported(void **state ATTR_UNUSED)
+static void a_wait_for_readers_is_reported(void **)
 {
 	f.master.master->term->persister.o.holds = always_holds;
 	write_file("a", 1, 100, FIRST);
@@ -249,7 +247,7 @@ static void a_wait_for_readers_is_reported(void **state ATTR_UNUSED)
 	assert_recovers();
 }
 
-static void lost_files_and_missing_workers_are_reported(void **s ATTR_UNUSED)
+static void lost_files_and_missing_workers_are_reported(void **)
 {
 	write_file("a", 1, 100, FIRST);
 	worker_crash(0);
@@ -264,7 +262,7 @@ static void lost_files_and_missing_workers_are_reported(void **s ATTR_UNUSED)
 	assert_recovers();
 }
 
-static void must_cache_files_age_but_do_not_stall(void **state ATTR_UNUSED)
+static void must_cache_files_age_but_do_not_stall(void **)
 {
 	commit(create("a", S_IFREG | 0644, true), 1, 100, FIRST,
 	       WRITE_MUST_CACHE);
@@ -279,7 +277,7 @@ static void must_cache_files_age_but_do_not_stall(void **state ATTR_UNUSED)
 	assert_non_null(strstr(warnings(), "1 files are not persisted"));
 }
 
-static void a_file_is_lost_after_its_upload_has_begun(void **state ATTR_UNUSED)
+static void a_file_is_lost_after_its_upload_has_begun(void **)
 {
 	write_file("a", 1, 100, FIRST);
 	set_bucket(0, -EACCES);
@@ -293,7 +291,7 @@ static void a_file_is_lost_after_its_upload_has_begun(void **state ATTR_UNUSED)
 }
 
 /* A new leader surveys the backlog before any worker has registered. */
-static void no_file_is_lost_once_the_workers_are_back(void **state ATTR_UNUSED)
+static void no_file_is_lost_once_the_workers_are_back(void **)
 {
 	const struct term *t;
 
@@ -309,7 +307,7 @@ static void no_file_is_lost_once_the_workers_are_back(void **state ATTR_UNUSED)
 	}
 }
 
-static void an_endless_writer_is_no_progress(void **state ATTR_UNUSED)
+static void an_endless_writer_is_no_progress(void **)
 {
 	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
 					       .value = str("true") };
@@ -335,7 +333,7 @@ static void an_endless_writer_is_no_progress(void **state ATTR_UNUSED)
 	fake_ufs_hold(f.bucket, false);
 }
 
-static void a_long_backlog_does_not_delay_another_mount(void **s ATTR_UNUSED)
+static void a_long_backlog_does_not_delay_another_mount(void **)
 {
 	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
 					       .value = str("true") };
@@ -361,7 +359,7 @@ static void a_long_backlog_does_not_delay_another_mount(void **s ATTR_UNUSED)
 	assert_true(bucket_has("d/4499"));
 }
 
-static void small_files_leave_memory_for_another_mount(void **s ATTR_UNUSED)
+static void small_files_leave_memory_for_another_mount(void **)
 {
 	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
 					       .value = str("true") };

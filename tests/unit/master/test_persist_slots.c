@@ -39,8 +39,7 @@ static void release_storage(void)
 	persist("");
 }
 
-static void on_answer(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_answer(struct rpc_pending *p, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	free(p);
@@ -69,8 +68,7 @@ static void create_many(unsigned first, unsigned n)
 	run(SOON_MS);
 }
 
-static void ten_times_the_workers_persist_ten_times_as_much(
-	void **state ATTR_UNUSED)
+static void ten_times_the_workers_persist_ten_times_as_much(void **)
 {
 	add_workers(1);
 	hold_storage();
@@ -99,7 +97,7 @@ static void limit_requests(const char *limit)
 	run(100);
 }
 
-static void a_mount_can_limit_its_requests(void **state ATTR_UNUSED)
+static void a_mount_can_limit_its_requests(void **)
 {
 	limit_requests("5");
 	hold_storage();
@@ -117,7 +115,7 @@ static void slow_storage(void)
 							  .max_ms = TRIP_MS });
 }
 
-static void small_uploads_get_a_wider_window(void **state ATTR_UNUSED)
+static void small_uploads_get_a_wider_window(void **)
 {
 	slow_storage();
 	create_many(0, 2000);
@@ -125,7 +123,7 @@ static void small_uploads_get_a_wider_window(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->most_writing, WINDOW);
 }
 
-static void a_limit_outranks_the_window(void **state ATTR_UNUSED)
+static void a_limit_outranks_the_window(void **)
 {
 	limit_requests("150");
 	slow_storage();
@@ -135,8 +133,7 @@ static void a_limit_outranks_the_window(void **state ATTR_UNUSED)
 }
 
 /* The server works on one upload at a time. */
-static uint64_t queue_upload(void *free_ms, const char *path ATTR_UNUSED,
-			     uint64_t size ATTR_UNUSED)
+static uint64_t queue_upload(void *free_ms, const char *, uint64_t)
 {
 	const uint64_t now_ms = loop_now_ms(worker_loop(0));
 	uint64_t *at_ms = free_ms;
@@ -145,7 +142,7 @@ static uint64_t queue_upload(void *free_ms, const char *path ATTR_UNUSED,
 	return *at_ms - now_ms;
 }
 
-static void the_window_does_not_grow_into_a_queue(void **state ATTR_UNUSED)
+static void the_window_does_not_grow_into_a_queue(void **)
 {
 	uint64_t free_ms = 0;
 
@@ -159,7 +156,7 @@ static void the_window_does_not_grow_into_a_queue(void **state ATTR_UNUSED)
 }
 
 /* The small files come first, and open the window. */
-static void large_files_keep_their_limit(void **state ATTR_UNUSED)
+static void large_files_keep_their_limit(void **)
 {
 	char from[32], to[32];
 
@@ -201,17 +198,17 @@ static unsigned move_trees(unsigned trees, unsigned files, uint64_t size)
 	return bucket()->most_writing;
 }
 
-static void the_trees_of_a_worker_share_its_copies(void **state ATTR_UNUSED)
+static void the_trees_of_a_worker_share_its_copies(void **)
 {
 	assert_in_range(move_trees(8, 600, 1), WINDOW + 1, N_WORKERS * WINDOW);
 }
 
-static void large_files_of_a_tree_keep_their_limit(void **state ATTR_UNUSED)
+static void large_files_of_a_tree_keep_their_limit(void **)
 {
 	assert_int_equal(move_trees(1, 300, 64 << 20), 32);
 }
 
-static void trees_keep_to_a_mounts_limit(void **state ATTR_UNUSED)
+static void trees_keep_to_a_mounts_limit(void **)
 {
 	limit_requests("10");
 	assert_in_range(move_trees(5, 50, 1), 5, 10);
@@ -231,7 +228,7 @@ static void write_beyond_one_lane(void)
 	run(SOON_MS);
 }
 
-static void a_busy_worker_does_not_block_the_others(void **state ATTR_UNUSED)
+static void a_busy_worker_does_not_block_the_others(void **)
 {
 	write_beyond_one_lane();
 	assert_int_equal(persister()->calls, LANE + 9); /* the last is held */
@@ -239,7 +236,7 @@ static void a_busy_worker_does_not_block_the_others(void **state ATTR_UNUSED)
 	assert_stored(name_of(LANE + 19), LANE + 19, 1);
 }
 
-static void waiting_writers_are_not_polled(void **state ATTR_UNUSED)
+static void waiting_writers_are_not_polled(void **)
 {
 	struct persist_request req = { 0 };
 

@@ -38,7 +38,7 @@ static struct persister *persister(void)
 	return &f.master.master->term->persister;
 }
 
-static void a_stop_persists_a_link_to_a_must_cache_file(void **s ATTR_UNUSED)
+static void a_stop_persists_a_link_to_a_must_cache_file(void **)
 {
 	commit(create("a", S_IFREG | 0644, true), 1, 100, FIRST,
 	       WRITE_MUST_CACHE);
@@ -49,7 +49,7 @@ static void a_stop_persists_a_link_to_a_must_cache_file(void **s ATTR_UNUSED)
 }
 
 /* A walk over millions of entries causes a pause of this length. */
-static void a_pause_between_walks_delays_no_answer(void **state ATTR_UNUSED)
+static void a_pause_between_walks_delays_no_answer(void **)
 {
 	const uint64_t began_ms = loop_now_ms(f.loop);
 
@@ -60,7 +60,7 @@ static void a_pause_between_walks_delays_no_answer(void **state ATTR_UNUSED)
 
 /* The probe of the hanging worker outlasts several calls.  The persister also
  * runs between these calls, as it does in a busy cluster. */
-static void a_busy_leader_notices_a_hanging_worker(void **state ATTR_UNUSED)
+static void a_busy_leader_notices_a_hanging_worker(void **)
 {
 	unsigned calls;
 
@@ -83,14 +83,13 @@ static void a_busy_leader_notices_a_hanging_worker(void **state ATTR_UNUSED)
 
 static bool waited, waited_done;
 
-static void on_waited(struct persist_wait *w ATTR_UNUSED,
-		      const struct persist_reply *reply)
+static void on_waited(struct persist_wait *, const struct persist_reply *reply)
 {
 	waited = true;
 	waited_done = reply && reply->done;
 }
 
-static void a_wait_for_a_link_outlasts_the_other_name(void **s ATTR_UNUSED)
+static void a_wait_for_a_link_outlasts_the_other_name(void **)
 {
 	static struct persist_wait wait = { .all = true, .done = on_waited };
 	struct inode_view link;

@@ -47,7 +47,7 @@ static uint64_t applied(void)
 	return t.applied;
 }
 
-static void note_digest(void *owner ATTR_UNUSED)
+static void note_digest(void *)
 {
 	uint64_t n;
 
@@ -108,7 +108,7 @@ static unsigned points(void)
 }
 
 /* Three lives of a journal, with checkpoints and many segments. */
-static int record(void **state ATTR_UNUSED)
+static int record(void **)
 {
 	int life;
 
@@ -135,7 +135,7 @@ static int record(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int drop(void **state ATTR_UNUSED)
+static int drop(void **)
 {
 	if (f.disk)
 		fault_dir_free(f.disk);
@@ -182,7 +182,7 @@ static void cut_at(uint64_t call, uint64_t seed)
 	f.looking = false;
 }
 
-static int say_which(void **state ATTR_UNUSED)
+static int say_which(void **)
 {
 	if (f.looking)
 		print_message("again: POWER_CUT=%llu,%llu\n",
@@ -191,8 +191,7 @@ static int say_which(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void what_was_acknowledged_is_there_after_a_power_cut(
-	void **state ATTR_UNUSED)
+static void what_was_acknowledged_is_there_after_a_power_cut(void **)
 {
 	const char *only = getenv("POWER_CUT"); /* CALL,SEED */
 	unsigned long long call, seed;

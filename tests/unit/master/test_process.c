@@ -90,7 +90,7 @@ static void read_tcp_address(void)
 	free(path);
 }
 
-static void on_guard(struct timer *t ATTR_UNUSED)
+static void on_guard(struct timer *)
 {
 	abort();
 }
@@ -111,7 +111,7 @@ static void end(int code)
 	loop_uv_stop(f.loop);
 }
 
-static void on_look(struct timer *t ATTR_UNUSED)
+static void on_look(struct timer *)
 {
 	end(0);
 }
@@ -157,7 +157,7 @@ static int stop(int signal)
 	return status;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	struct err err;
 
@@ -175,7 +175,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	int status = stop(SIGTERM);
 
@@ -195,8 +195,7 @@ static schema_str str(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
-static void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *, int code, const void *)
 {
 	end(code);
 }
@@ -225,8 +224,7 @@ static int mount(void)
 	return rv;
 }
 
-static void on_list(struct rpc_pending *p ATTR_UNUSED, int code,
-		    const void *reply)
+static void on_list(struct rpc_pending *, int code, const void *reply)
 {
 	const struct list_reply *r = reply;
 
@@ -264,8 +262,7 @@ static uint64_t list_all(void)
 	return n;
 }
 
-static void on_report(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply)
+static void on_report(struct rpc_pending *, int code, const void *reply)
 {
 	const struct report_reply *r = reply;
 	size_t i;
@@ -303,7 +300,7 @@ static void make_files(int n)
 	}
 }
 
-static void it_serves_on_its_socket_and_on_loopback(void **state ATTR_UNUSED)
+static void it_serves_on_its_socket_and_on_loopback(void **)
 {
 	make_files(3);
 	assert_int_equal(mount(), 0);
@@ -314,8 +311,7 @@ static void it_serves_on_its_socket_and_on_loopback(void **state ATTR_UNUSED)
 	assert_int_equal(list_all(), 3);
 }
 
-static void on_mounts(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply)
+static void on_mounts(struct rpc_pending *, int code, const void *reply)
 {
 	if (!code)
 		f.n = ((const struct mounts_reply *)reply)->mounts.n;
@@ -333,7 +329,7 @@ static int mounts_with_keys(void)
 	return f.code;
 }
 
-static void over_tcp_only_holders_of_the_key_get_in(void **state ATTR_UNUSED)
+static void over_tcp_only_holders_of_the_key_get_in(void **)
 {
 	const uint8_t other[SECRET_KEY_LEN] = { 1 };
 	const struct rpc_identity holder = f.me;
@@ -355,7 +351,7 @@ static void over_tcp_only_holders_of_the_key_get_in(void **state ATTR_UNUSED)
 	credential_free(foreign);
 }
 
-static void a_directory_with_our_own_state_is_refused(void **state ATTR_UNUSED)
+static void a_directory_with_our_own_state_is_refused(void **)
 {
 	char *uri = mem_printf("file://%s", f.root);
 
@@ -363,7 +359,7 @@ static void a_directory_with_our_own_state_is_refused(void **state ATTR_UNUSED)
 	free(uri);
 }
 
-static void kill_9_in_mid_listing_loses_nothing(void **state ATTR_UNUSED)
+static void kill_9_in_mid_listing_loses_nothing(void **)
 {
 	uint64_t before = 0, after;
 

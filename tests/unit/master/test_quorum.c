@@ -9,7 +9,7 @@
 #include "master/journal/journal_state.h"
 #include "rpc/method.h"
 
-static void all_members_have_the_same_tree(void **state ATTR_UNUSED)
+static void all_members_have_the_same_tree(void **)
 {
 	assert_int_equal(leader(), 0);
 	assert_true(f.q.at[1].ready && f.q.at[2].ready);
@@ -19,7 +19,7 @@ static void all_members_have_the_same_tree(void **state ATTR_UNUSED)
 	assert_int_equal(digest(2), digest(0));
 }
 
-static void a_crashed_leader_is_replaced(void **state ATTR_UNUSED)
+static void a_crashed_leader_is_replaced(void **)
 {
 	uint64_t before;
 
@@ -44,7 +44,7 @@ static uint64_t installs(unsigned i)
 	return n.installs;
 }
 
-static void a_follower_far_behind_gets_a_checkpoint(void **state ATTR_UNUSED)
+static void a_follower_far_behind_gets_a_checkpoint(void **)
 {
 	struct journal_numbers n;
 
@@ -65,7 +65,7 @@ static void a_follower_far_behind_gets_a_checkpoint(void **state ATTR_UNUSED)
 
 /* Otherwise the remaining two masters would wait forever for the checkpoint
  * from the crashed leader. */
-static void a_download_restarts_at_the_next_leader(void **state ATTR_UNUSED)
+static void a_download_restarts_at_the_next_leader(void **)
 {
 	unsigned ms;
 
@@ -85,7 +85,7 @@ static void a_download_restarts_at_the_next_leader(void **state ATTR_UNUSED)
 }
 
 /* It gets log entries even though a checkpoint was taken meanwhile. */
-static void a_follower_slightly_behind_gets_the_log(void **state ATTR_UNUSED)
+static void a_follower_slightly_behind_gets_the_log(void **)
 {
 	struct journal_numbers before, after;
 
@@ -102,7 +102,7 @@ static void a_follower_slightly_behind_gets_the_log(void **state ATTR_UNUSED)
 	assert_int_equal(installs(2), 0);
 }
 
-static void a_master_with_an_empty_disk_catches_up(void **state ATTR_UNUSED)
+static void a_master_with_an_empty_disk_catches_up(void **)
 {
 	sim_master_crash(&f.q.at[2]);
 	mount_many();
@@ -118,7 +118,7 @@ static void a_master_with_an_empty_disk_catches_up(void **state ATTR_UNUSED)
 
 /* Member 2 has become a voter but does not know that yet, and its vote is
  * needed. */
-static void a_member_unaware_of_its_promotion_votes(void **state ATTR_UNUSED)
+static void a_member_unaware_of_its_promotion_votes(void **)
 {
 	unsigned ms, i;
 
@@ -148,7 +148,7 @@ static void join(unsigned i, unsigned through)
 	start(i);
 }
 
-static void a_removed_master_is_notified(void **state ATTR_UNUSED)
+static void a_removed_master_is_notified(void **)
 {
 	struct err err;
 
@@ -161,7 +161,7 @@ static void a_removed_master_is_notified(void **state ATTR_UNUSED)
 	assert_int_equal(master_health(master(2), &err), 0);
 }
 
-static void a_master_joins_through_any_member(void **state ATTR_UNUSED)
+static void a_master_joins_through_any_member(void **)
 {
 	assert_int_equal(change(2, false), 0);
 	sim_master_crash(&f.q.at[2]);
@@ -175,7 +175,7 @@ static void a_master_joins_through_any_member(void **state ATTR_UNUSED)
 }
 
 /* The wiped master has a new id, but the same address. */
-static void a_wiped_master_replaces_its_old_member(void **state ATTR_UNUSED)
+static void a_wiped_master_replaces_its_old_member(void **)
 {
 	sim_master_crash(&f.q.at[2]);
 	sim_disk_free(f.q.at[2].disk);
@@ -190,7 +190,7 @@ static void a_wiped_master_replaces_its_old_member(void **state ATTR_UNUSED)
 
 /* The leader's first message has no entries, so it does not name the members.
  */
-static void a_joining_master_is_ready_when_it_votes(void **state ATTR_UNUSED)
+static void a_joining_master_is_ready_when_it_votes(void **)
 {
 	unsigned ms;
 
@@ -209,7 +209,7 @@ static void a_joining_master_is_ready_when_it_votes(void **state ATTR_UNUSED)
 
 /* Member 1 comes first in the configuration.  It lags by so few entries that
  * only its silence shows that it is dead. */
-static void a_dead_joiner_does_not_block_the_next(void **state ATTR_UNUSED)
+static void a_dead_joiner_does_not_block_the_next(void **)
 {
 	assert_int_equal(change(1, false), 0);
 	assert_int_equal(change(2, false), 0);
@@ -225,7 +225,7 @@ static void a_dead_joiner_does_not_block_the_next(void **state ATTR_UNUSED)
 	assert_int_equal(voters(0), MASTERS);
 }
 
-static void a_stopping_leader_transfers_leadership(void **state ATTR_UNUSED)
+static void a_stopping_leader_transfers_leadership(void **)
 {
 	unsigned ms;
 
@@ -238,7 +238,7 @@ static void a_stopping_leader_transfers_leadership(void **state ATTR_UNUSED)
 	assert_int_equal(mount_at("/b"), 0);
 }
 
-static void a_disk_that_fails_ends_its_master_only(void **state ATTR_UNUSED)
+static void a_disk_that_fails_ends_its_master_only(void **)
 {
 	struct journal_record r = { .type = JOURNAL_mount };
 	struct command c = { 0 };
@@ -261,7 +261,7 @@ static void a_disk_that_fails_ends_its_master_only(void **state ATTR_UNUSED)
 
 /* One member lacks entries, so it cannot lead.  It has seen later terms than
  * the member that can lead, which needs its vote. */
-static void a_lagging_member_in_a_later_term_votes(void **state ATTR_UNUSED)
+static void a_lagging_member_in_a_later_term_votes(void **)
 {
 	sim_master_crash(&f.q.at[2]);
 	assert_int_equal(mount_at("/a"), 0);
@@ -274,7 +274,7 @@ static void a_lagging_member_in_a_later_term_votes(void **state ATTR_UNUSED)
 
 /* The leader's message ends before the follower's commit index, but has a
  * higher leader commit index. */
-static void committed_entries_stay_committed(void **state ATTR_UNUSED)
+static void committed_entries_stay_committed(void **)
 {
 	struct journal *j = master(1)->journal;
 	struct raft_message m = {
@@ -301,7 +301,7 @@ static void on_led(struct journal_transfer *h, int code)
 	h->id = 0;
 }
 
-static void a_late_learner_can_change_the_membership(void **state ATTR_UNUSED)
+static void a_late_learner_can_change_the_membership(void **)
 {
 	struct journal_transfer leader_transfer = { .id = 2, .done = on_led };
 
@@ -331,8 +331,7 @@ static uint64_t index_of(unsigned by, unsigned i)
 	return 0;
 }
 
-static void on_transferred(struct journal_transfer *h ATTR_UNUSED,
-			   int code ATTR_UNUSED)
+static void on_transferred(struct journal_transfer *, int)
 {
 }
 
@@ -354,8 +353,7 @@ static void hand_over(unsigned from, unsigned to)
 
 /* The downloading member replies to a message of an older term.  That reply
  * does not show which entries it has. */
-static void a_reelected_leader_does_not_count_a_download(
-	void **state ATTR_UNUSED)
+static void a_reelected_leader_does_not_count_a_download(void **)
 {
 	unsigned ms;
 
@@ -378,8 +376,7 @@ static void a_reelected_leader_does_not_count_a_download(
 }
 
 /* libraft keeps a membership change that it could not submit. */
-static void a_briefly_full_disk_does_not_prevent_a_join(
-	void **state ATTR_UNUSED)
+static void a_briefly_full_disk_does_not_prevent_a_join(void **)
 {
 	unsigned i, ms;
 
@@ -397,7 +394,7 @@ static void a_briefly_full_disk_does_not_prevent_a_join(
 
 /* Only an entry makes libraft retry the allocation of a log segment, so the
  * barrier must be written although no member reports any capacity. */
-static void a_leader_starts_its_term_on_full_disks(void **state ATTR_UNUSED)
+static void a_leader_starts_its_term_on_full_disks(void **)
 {
 	unsigned i;
 
@@ -413,7 +410,7 @@ static void a_leader_starts_its_term_on_full_disks(void **state ATTR_UNUSED)
 
 /* Leadership is not transferred to a dead master, even while a command is in
  * flight. */
-static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
+static void leadership_goes_to_a_responsive_master(void **)
 {
 	static struct journal_transfer leader_transfer = {
 		.done = on_transferred
@@ -439,15 +436,13 @@ static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
 	assert_non_null(master(1)->term);
 }
 
-static void on_removal(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
-		       const void *reply ATTR_UNUSED)
+static void on_removal(struct rpc_pending *, int, const void *)
 {
 }
 
 /* The followers cannot catch up in time, so the transfer of leadership fails.
  * Clients retry after ERR_NOT_LEADER. */
-static void the_removal_of_a_leader_outlasts_slow_disks(
-	void **state ATTR_UNUSED)
+static void the_removal_of_a_leader_outlasts_slow_disks(void **)
 {
 	const struct rpc_identity identity = { .role = RPC_CLIENT, .key = key };
 	const struct remove_member_request req = {
@@ -489,7 +484,7 @@ void __wrap_loop_timer_start(struct loop *l, struct timer *t, uint64_t delay_ms,
 }
 
 /* The first term waits for a call that hangs, as on a stuck file system. */
-static void a_term_ends_while_an_earlier_one_lingers(void **state ATTR_UNUSED)
+static void a_term_ends_while_an_earlier_one_lingers(void **)
 {
 	struct term *first = master(0)->term;
 

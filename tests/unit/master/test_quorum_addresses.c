@@ -39,7 +39,7 @@ static void assert_quorum_works(const char *path)
 			wait_for_same(i);
 }
 
-static void all_masters_move_and_meet_at_the_seeds(void **state ATTR_UNUSED)
+static void all_masters_move_and_meet_at_the_seeds(void **)
 {
 	static const char *const seeds[] = { "master11:1", "master12:1",
 					     "master13:1", NULL };
@@ -53,7 +53,7 @@ static void all_masters_move_and_meet_at_the_seeds(void **state ATTR_UNUSED)
 	assert_quorum_works("/b");
 }
 
-static void masters_that_swap_addresses_need_no_seeds(void **state ATTR_UNUSED)
+static void masters_that_swap_addresses_need_no_seeds(void **)
 {
 	crash_all();
 	start_at(0, 2, NULL);
@@ -66,8 +66,7 @@ static void masters_that_swap_addresses_need_no_seeds(void **state ATTR_UNUSED)
 }
 
 /* Followers exchange no Raft messages while there is a leader. */
-static void followers_find_each_other_before_they_need_to(
-	void **state ATTR_UNUSED)
+static void followers_find_each_other_before_they_need_to(void **)
 {
 	static const char *const seeds[] = { "master11:1", NULL };
 
@@ -80,7 +79,7 @@ static void followers_find_each_other_before_they_need_to(
 	assert_quorum_works("/b");
 }
 
-static void a_moved_master_downloads_a_checkpoint(void **state ATTR_UNUSED)
+static void a_moved_master_downloads_a_checkpoint(void **)
 {
 	sim_master_crash(&f.q.at[2]);
 	mount_many();
@@ -91,7 +90,7 @@ static void a_moved_master_downloads_a_checkpoint(void **state ATTR_UNUSED)
 }
 
 /* The Raft configuration still has that address for the master that moved. */
-static void a_new_master_joins_at_a_vacated_address(void **state ATTR_UNUSED)
+static void a_new_master_joins_at_a_vacated_address(void **)
 {
 	assert_int_equal(change(2, false), 0);
 	sim_master_crash(&f.q.at[2]);
@@ -114,8 +113,7 @@ struct answer {
 	int code;
 };
 
-static void on_answer(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_answer(struct rpc_pending *p, int code, const void *)
 {
 	container_of(p, struct answer, pending)->code = code;
 }
@@ -134,7 +132,7 @@ static int call_leader(const struct rpc_method *method, const void *request)
 	return a.code;
 }
 
-static void calls_for_another_member_are_refused(void **state ATTR_UNUSED)
+static void calls_for_another_member_are_refused(void **)
 {
 	struct raft_request raft = { .from = 2, .to = 3 };
 	const struct checkpoint_request checkpoint = { .member = 3, .len = 1 };
@@ -159,7 +157,7 @@ static bool is_member(raft_id id)
 	return false;
 }
 
-static void only_a_silent_member_is_replaced(void **state ATTR_UNUSED)
+static void only_a_silent_member_is_replaced(void **)
 {
 	const char *name = "Master3.example.com:1";
 	const struct join_request join = { .id = 9,
@@ -176,8 +174,7 @@ static void only_a_silent_member_is_replaced(void **state ATTR_UNUSED)
 
 /* The leader refuses a reply that was in flight during the removal.  The member
  * is back before its election timeout, so it never sees the leader change. */
-static void a_member_that_is_added_again_at_once_is_healthy(
-	void **state ATTR_UNUSED)
+static void a_member_that_is_added_again_at_once_is_healthy(void **)
 {
 	struct err err;
 

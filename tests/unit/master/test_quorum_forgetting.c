@@ -12,8 +12,7 @@ static struct {
 	bool done;
 } listing;
 
-static void on_listed(struct loader_wait *w ATTR_UNUSED, int code,
-		      const struct err *err ATTR_UNUSED)
+static void on_listed(struct loader_wait *, int code, const struct err *)
 {
 	assert_int_equal(code, 0);
 	listing.done = true;
@@ -39,7 +38,7 @@ static uint32_t list_by(unsigned i, const char *path)
 	return namespace_count_children(ns, v.id);
 }
 
-static void the_trees_stay_identical(void **state ATTR_UNUSED)
+static void the_trees_stay_identical(void **)
 {
 	char path[256];
 	unsigned i;

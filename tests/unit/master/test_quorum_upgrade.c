@@ -8,9 +8,9 @@
 #include "core/namespace/format.h"
 #include "master/quorum/peers.h"
 
-__typeof__(peers_records) __real_peers_records, __wrap_peers_records;
+typeof(peers_records) __real_peers_records, __wrap_peers_records;
 
-__typeof__(journal_record_needs) __real_journal_record_needs,
+typeof(journal_record_needs) __real_journal_record_needs,
 	__wrap_journal_record_needs;
 
 enum {
@@ -78,14 +78,13 @@ static void assert_no_vote(uint32_t format, uint32_t records)
 }
 
 /* As a voter, it could cost the quorum its majority when it exits. */
-static void a_master_that_cannot_read_the_format_gets_no_vote(
-	void **state ATTR_UNUSED)
+static void a_master_that_cannot_read_the_format_gets_no_vote(void **)
 {
 	assert_no_vote(FORMAT_0_9, RECORDS_0_8_0);
 	assert_no_vote(FORMAT_0_10, RECORDS_0_9_0);
 }
 
-static void a_new_feature_is_refused_until_finalizing(void **state ATTR_UNUSED)
+static void a_new_feature_is_refused_until_finalizing(void **)
 {
 	const struct journal_record feature = {
 		.type = JOURNAL_mount,
@@ -102,8 +101,7 @@ static void a_new_feature_is_refused_until_finalizing(void **state ATTR_UNUSED)
 	assert_format(FORMAT_NEWEST);
 }
 
-static void an_older_or_silent_master_prevents_finalizing(
-	void **state ATTR_UNUSED)
+static void an_older_or_silent_master_prevents_finalizing(void **)
 {
 	old_member = 3;
 	old_records = RECORDS_0_9_0;

@@ -45,12 +45,12 @@ static struct fixture {
 	uint64_t last;
 } f;
 
-static uint64_t wall_ms(void *owner ATTR_UNUSED)
+static uint64_t wall_ms(void *)
 {
 	return 1000000;
 }
 
-static void on_ready(void *owner ATTR_UNUSED, int code, const struct err *err)
+static void on_ready(void *, int code, const struct err *err)
 {
 	f.ready = true;
 	f.code = code;
@@ -58,13 +58,13 @@ static void on_ready(void *owner ATTR_UNUSED, int code, const struct err *err)
 	loop_uv_stop(f.loop);
 }
 
-static void on_broken(void *owner ATTR_UNUSED, const struct err *err)
+static void on_broken(void *, const struct err *err)
 {
 	fprintf(stderr, "broken: %s\n", err->msg);
 	abort();
 }
 
-static void on_guard(struct timer *t ATTR_UNUSED)
+static void on_guard(struct timer *)
 {
 	abort();
 }
@@ -109,7 +109,7 @@ static void start(void)
 	assert_true(f.ready);
 }
 
-static void on_closed(void *owner ATTR_UNUSED)
+static void on_closed(void *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -125,13 +125,13 @@ static void stop(void)
 	loop_uv_free(f.loop);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tempdir_remove(f.dir);
 	return 0;
@@ -151,8 +151,7 @@ static void mount_number(struct journal_req *req, uint64_t number,
 	journal_submit(f.journal, &r, req, done);
 }
 
-static void on_one(struct journal_req *req ATTR_UNUSED,
-		   const struct namespace_result *res)
+static void on_one(struct journal_req *, const struct namespace_result *res)
 {
 	f.code = res->code;
 	loop_uv_stop(f.loop);
@@ -179,7 +178,7 @@ static bool has(uint64_t number)
 			      &v, &rest) == 0;
 }
 
-static void a_restart_gives_the_same_tree(void **state ATTR_UNUSED)
+static void a_restart_gives_the_same_tree(void **)
 {
 	struct namespace_totals t, again;
 	uint64_t before;
@@ -200,8 +199,7 @@ static void a_restart_gives_the_same_tree(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void a_missing_checkpoint_is_refused_with_its_name(
-	void **state ATTR_UNUSED)
+static void a_missing_checkpoint_is_refused_with_its_name(void **)
 {
 	struct journal_numbers n = { 0 };
 	uint64_t i;
@@ -246,8 +244,7 @@ static void make_segment(const char *name, int first)
 
 /* The power went in the middle of a segment's first write: its header is not
  * there, some of the rest is. */
-static void a_segment_that_lost_its_first_sector_is_dropped(
-	void **state ATTR_UNUSED)
+static void a_segment_that_lost_its_first_sector_is_dropped(void **)
 {
 	start();
 	assert_int_equal(f.code, 0);
@@ -266,7 +263,7 @@ static void a_segment_that_lost_its_first_sector_is_dropped(
 }
 
 /* A disk writes whole sectors: this is no power cut, though one is zero. */
-static void a_segment_with_a_wrong_header_is_refused(void **state ATTR_UNUSED)
+static void a_segment_with_a_wrong_header_is_refused(void **)
 {
 	struct loop *l = loop_uv_new();
 
@@ -279,7 +276,7 @@ static void a_segment_with_a_wrong_header_is_refused(void **state ATTR_UNUSED)
 	loop_uv_free(l);
 }
 
-static void on_io_closed(struct raft_io *io ATTR_UNUSED)
+static void on_io_closed(struct raft_io *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -313,7 +310,7 @@ static bool is_there(const char *name)
 }
 
 /* libraft would read all of them at each start. */
-static void segments_that_were_never_used_go(void **state ATTR_UNUSED)
+static void segments_that_were_never_used_go(void **)
 {
 	int dir = open(f.dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), fd;
 	struct raft_io *io;
@@ -333,7 +330,7 @@ static void segments_that_were_never_used_go(void **state ATTR_UNUSED)
 }
 
 /* Others ask it for its vote before they have sent it anything of the log. */
-static void who_joins_keeps_its_vote_over_a_restart(void **state ATTR_UNUSED)
+static void who_joins_keeps_its_vote_over_a_restart(void **)
 {
 	struct raft_snapshot *snapshot;
 	struct raft_entry *entries;
@@ -362,16 +359,15 @@ static void who_joins_keeps_its_vote_over_a_restart(void **state ATTR_UNUSED)
 }
 
 /* What raft_io does by itself, without a raft. */
-static void on_tick(struct raft_io *io ATTR_UNUSED)
+static void on_tick(struct raft_io *)
 {
 }
 
-static void on_message(struct raft_io *io ATTR_UNUSED,
-		       struct raft_message *m ATTR_UNUSED)
+static void on_message(struct raft_io *, struct raft_message *)
 {
 }
 
-static void on_written(struct raft_io_append *req ATTR_UNUSED, int status)
+static void on_written(struct raft_io_append *, int status)
 {
 	f.code = status;
 	loop_uv_stop(f.loop);
@@ -453,8 +449,7 @@ static void make_short_segment(const char *name, size_t len)
 
 /* The power went before the file had the size that it was made with: what its
  * first write lacks is behind its end. */
-static void a_segment_that_ends_in_its_first_entry_is_dropped(
-	void **state ATTR_UNUSED)
+static void a_segment_that_ends_in_its_first_entry_is_dropped(void **)
 {
 	static const size_t lens[] = { 12, 24, 60, 120 };
 	struct raft_io *io;
@@ -471,8 +466,7 @@ static void a_segment_that_ends_in_its_first_entry_is_dropped(
 
 /* A segment of the first release, which are the shortest, and one bit of the
  * number of its first entries. */
-static void a_whole_segment_is_never_taken_for_a_cut_off_one(
-	void **state ATTR_UNUSED)
+static void a_whole_segment_is_never_taken_for_a_cut_off_one(void **)
 {
 	char *path = mem_printf("%s/open-9", f.dir);
 	struct loop *l = loop_uv_new();
@@ -496,14 +490,14 @@ static void a_whole_segment_is_never_taken_for_a_cut_off_one(
 	free(path);
 }
 
-static void on_disk_failed(void *owner ATTR_UNUSED, const struct err *err)
+static void on_disk_failed(void *, const struct err *err)
 {
 	f.err = *err;
 	loop_uv_stop(f.loop);
 }
 
 /* The file that the rest of the segment would go to is there already. */
-static void a_log_that_cannot_be_cut_ends_the_master(void **state ATTR_UNUSED)
+static void a_log_that_cannot_be_cut_ends_the_master(void **)
 {
 	char *path = mem_printf("%s/tmp-%016d-%016d", f.dir, 2, 3);
 	struct raft_io *io;
@@ -523,7 +517,7 @@ static void a_log_that_cannot_be_cut_ends_the_master(void **state ATTR_UNUSED)
 }
 
 /* Its shorter successor is there, and so is the segment. */
-static void a_cut_that_a_crash_broke_off_is_ended(void **state ATTR_UNUSED)
+static void a_cut_that_a_crash_broke_off_is_ended(void **)
 {
 	char *old = mem_printf("%s/%016d-%016d", f.dir, 2, 6);
 	char *kept = mem_printf("%s/kept", f.dir);
@@ -633,7 +627,7 @@ static void kill_after(int n)
 	close(said[0]);
 }
 
-static void what_was_acknowledged_survives_kill_9(void **state ATTR_UNUSED)
+static void what_was_acknowledged_survives_kill_9(void **)
 {
 	uint64_t i;
 	int round;
@@ -685,7 +679,7 @@ static bool kill_in_mid_checkpoint(void)
 	return checkpoint_is_being_written();
 }
 
-static void killed_in_mid_checkpoint_it_starts_at_once(void **state ATTR_UNUSED)
+static void killed_in_mid_checkpoint_it_starts_at_once(void **)
 {
 	int caught = 0, round;
 	uint64_t i;

@@ -15,7 +15,7 @@
 
 #define SEGMENT "0000000000000001-0000000000000001"
 
-__typeof__(raft_uv_init) __real_raft_uv_init, __wrap_raft_uv_init;
+typeof(raft_uv_init) __real_raft_uv_init, __wrap_raft_uv_init;
 
 /* Makes the real library look like another one, by changing a file of it. */
 static struct {
@@ -73,12 +73,12 @@ static int check_with(const char *file, off_t offset)
 	return rv;
 }
 
-static void the_installed_library_is_accepted(void **state ATTR_UNUSED)
+static void the_installed_library_is_accepted(void **)
 {
 	assert_int_equal(check_with(NULL, 0), 0);
 }
 
-static void a_library_with_other_files_is_refused(void **state ATTR_UNUSED)
+static void a_library_with_other_files_is_refused(void **)
 {
 	assert_int_equal(check_with("metadata1", 0), -EPROTONOSUPPORT);
 	assert_int_equal(check_with(SEGMENT, 0), -EPROTONOSUPPORT);
@@ -86,7 +86,7 @@ static void a_library_with_other_files_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(check_with(SEGMENT, -1), -EPROTONOSUPPORT);
 }
 
-static void missing_scratch_space_stops_no_master(void **state ATTR_UNUSED)
+static void missing_scratch_space_stops_no_master(void **)
 {
 	struct err err;
 

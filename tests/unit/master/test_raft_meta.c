@@ -50,14 +50,14 @@ static int check(void)
 	return raft_meta_check(f.dir, &f.err);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	store(1, 0);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tempdir_remove(f.dir);
 	return 0;
@@ -75,7 +75,7 @@ static void vote(uint64_t id)
 	store(f.now.term, id);
 }
 
-static void what_raft_wrote_is_good(void **state ATTR_UNUSED)
+static void what_raft_wrote_is_good(void **)
 {
 	uint64_t i;
 
@@ -88,7 +88,7 @@ static void what_raft_wrote_is_good(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_crash_before_raft_wrote_is_good(void **state ATTR_UNUSED)
+static void a_crash_before_raft_wrote_is_good(void **)
 {
 	assert_int_equal(raft_meta_expect(f.dir, 2, 0), 0);
 	assert_int_equal(check(), 0); /* there is no second file yet */
@@ -101,7 +101,7 @@ static void a_crash_before_raft_wrote_is_good(void **state ATTR_UNUSED)
 	assert_int_equal(check(), 0);
 }
 
-static void what_raft_did_not_write_is_refused(void **state ATTR_UNUSED)
+static void what_raft_did_not_write_is_refused(void **)
 {
 	new_term(2);
 	vote(9);
@@ -131,7 +131,7 @@ static void flip_all(const char *name, size_t len)
 	assert_int_equal(check(), 0);
 }
 
-static void every_flipped_bit_is_seen(void **state ATTR_UNUSED)
+static void every_flipped_bit_is_seen(void **)
 {
 	flip_all("metadata1", 32); /* of a beginning */
 	new_term(2);

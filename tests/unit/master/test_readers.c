@@ -38,8 +38,7 @@ static void put_objects(unsigned n)
 		fake_ufs_put(f.bucket, name_of(i), LENGTH);
 }
 
-static void on_reported(struct rpc_pending *p, int code,
-			const void *reply ATTR_UNUSED)
+static void on_reported(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -77,8 +76,7 @@ static uint64_t calls_to_remove(const char *path, enum remove_what what,
 	return calls_of(readers) + calls_of(spare) - before;
 }
 
-static void a_removal_costs_the_same_with_3_and_30_workers(
-	void **state ATTR_UNUSED)
+static void a_removal_costs_the_same_with_3_and_30_workers(void **)
 {
 	add_workers(1);
 	run(SETTLE_MS);
@@ -91,7 +89,7 @@ static void a_removal_costs_the_same_with_3_and_30_workers(
 
 /* A client with an old set of workers may report to any of them.  An open
  * version is loaded before it leaves the storage. */
-static void a_reader_is_found_on_any_worker(void **state ATTR_UNUSED)
+static void a_reader_is_found_on_any_worker(void **)
 {
 	enum { N = 8 };
 	uint64_t id;
@@ -112,7 +110,7 @@ static void a_reader_is_found_on_any_worker(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->bytes, 2 * N * LENGTH);
 }
 
-static void the_former_home_is_polled(void **state ATTR_UNUSED)
+static void the_former_home_is_polled(void **)
 {
 	enum { N = 8 };
 	uint64_t ids[N];
@@ -135,7 +133,7 @@ static void the_former_home_is_polled(void **state ATTR_UNUSED)
 }
 
 /* The worker has announced the reader only to the previous leader. */
-static void a_new_leader_finds_a_reader(void **state ATTR_UNUSED)
+static void a_new_leader_finds_a_reader(void **)
 {
 	const uint64_t id = put_object("a");
 	const unsigned other = !home_of(id);
@@ -152,7 +150,7 @@ static void a_new_leader_finds_a_reader(void **state ATTR_UNUSED)
 }
 
 /* It may know of a reader that it cannot announce. */
-static void a_silent_worker_delays_a_removal(void **state ATTR_UNUSED)
+static void a_silent_worker_delays_a_removal(void **)
 {
 	const uint64_t id = put_object("a");
 	struct loop *other = worker_loop(!home_of(id));

@@ -10,19 +10,19 @@ static struct recent r;
 static uint64_t index_;
 static size_t len;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	recent_init(&r);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	recent_close(&r);
 	return 0;
 }
 
-static void entries_come_one_after_the_other(void **state ATTR_UNUSED)
+static void entries_come_one_after_the_other(void **)
 {
 	assert_null(recent_after(&r, 0, &index_, &len));
 	recent_add(&r, 3, "three", 5);
@@ -36,7 +36,7 @@ static void entries_come_one_after_the_other(void **state ATTR_UNUSED)
 	assert_null(recent_after(&r, 5, &index_, &len));
 }
 
-static void the_oldest_make_room(void **state ATTR_UNUSED)
+static void the_oldest_make_room(void **)
 {
 	char *large = mem_alloc(RECENT_BYTES / 4);
 	uint64_t i;

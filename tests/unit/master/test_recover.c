@@ -174,7 +174,7 @@ static void assert_first_checkpoint(const char *top)
 	namespace_check(master_namespace(f.master.master));
 }
 
-static void a_rotation_is_undone(void **state ATTR_UNUSED)
+static void a_rotation_is_undone(void **)
 {
 	first_checkpoint();
 	second_checkpoint();
@@ -196,7 +196,7 @@ static void a_rotation_is_undone(void **state ATTR_UNUSED)
 	assert_false(bucket_has("s1/a"));
 }
 
-static void changes_held_above_the_path_are_included(void **state ATTR_UNUSED)
+static void changes_held_above_the_path_are_included(void **)
 {
 	first_checkpoint();
 	second_checkpoint();
@@ -205,7 +205,7 @@ static void changes_held_above_the_path_are_included(void **state ATTR_UNUSED)
 	assert_first_checkpoint(".latest~ latest s1 s2 ");
 }
 
-static void the_lost_file_may_have_been_removed(void **state ATTR_UNUSED)
+static void the_lost_file_may_have_been_removed(void **)
 {
 	first_checkpoint();
 	second_checkpoint();
@@ -217,7 +217,7 @@ static void the_lost_file_may_have_been_removed(void **state ATTR_UNUSED)
 }
 
 /* The name only resembles those of entries that are set aside. */
-static void a_loss_below_any_name_holds_removals(void **state ATTR_UNUSED)
+static void a_loss_below_any_name_holds_removals(void **)
 {
 	first_checkpoint();
 	make_dir("s2.incomplete-1.recovered-1");
@@ -227,7 +227,7 @@ static void a_loss_below_any_name_holds_removals(void **state ATTR_UNUSED)
 	assert_stored("s1/a", 1, SHARD);
 }
 
-static void a_replaced_directory_returns(void **state ATTR_UNUSED)
+static void a_replaced_directory_returns(void **)
 {
 	first_checkpoint();
 	make_dir("new");
@@ -243,7 +243,7 @@ static void a_replaced_directory_returns(void **state ATTR_UNUSED)
 	assert_stored(stored_as("s1.kept/b"), 5, SHARD);
 }
 
-static void a_marker_that_moves_back_is_set_aside(void **state ATTR_UNUSED)
+static void a_marker_that_moves_back_is_set_aside(void **)
 {
 	first_checkpoint();
 	make_dir("new");
@@ -283,7 +283,7 @@ static void a_rewritten_file_is_set_aside_once(void **state)
 	}
 }
 
-static void incomplete_directories_are_set_aside(void **state ATTR_UNUSED)
+static void incomplete_directories_are_set_aside(void **)
 {
 	first_checkpoint();
 	make_dir("tmp");
@@ -325,7 +325,7 @@ static void a_marker_goes_aside_with_its_data(void **state)
 	}
 }
 
-static void a_file_that_was_moved_in_later_stays(void **state ATTR_UNUSED)
+static void a_file_that_was_moved_in_later_stays(void **)
 {
 	write_file("best", 7, 7, SECOND);
 	first_checkpoint();
@@ -342,7 +342,7 @@ static void a_file_that_was_moved_in_later_stays(void **state ATTR_UNUSED)
 
 /* The job renames a stored directory into the incomplete one. */
 /* The step of the move is still waiting when the job adds the lost file. */
-static void a_directory_that_a_move_has_filled_stays(void **state ATTR_UNUSED)
+static void a_directory_that_a_move_has_filled_stays(void **)
 {
 	first_checkpoint();
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = 5000,
@@ -358,7 +358,7 @@ static void a_directory_that_a_move_has_filled_stays(void **state ATTR_UNUSED)
 	assert_int_equal(length_of("/m/best/b"), SHARD);
 }
 
-static void a_held_move_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
+static void a_held_move_keeps_no_incomplete_directory(void **)
 {
 	first_checkpoint();
 	make_dir("s2");
@@ -371,8 +371,7 @@ static void a_held_move_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
 }
 
 /* The rename comes after the directory has begun to be stored. */
-static void an_incomplete_directory_that_moves_back_goes_aside(
-	void **state ATTR_UNUSED)
+static void an_incomplete_directory_that_moves_back_goes_aside(void **)
 {
 	first_checkpoint();
 	make_dir("s2");
@@ -389,7 +388,7 @@ static void an_incomplete_directory_that_moves_back_goes_aside(
 	assert_first_checkpoint(".s2~ latest s1 ");
 }
 
-static void a_late_link_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
+static void a_late_link_keeps_no_incomplete_directory(void **)
 {
 	first_checkpoint();
 	make_dir("s2");
@@ -403,7 +402,7 @@ static void a_late_link_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
 	assert_first_checkpoint(".s2~ latest link s1 ");
 }
 
-static void a_slow_upload_does_not_hide_held_changes(void **state ATTR_UNUSED)
+static void a_slow_upload_does_not_hide_held_changes(void **)
 {
 	first_checkpoint();
 	make_dir("d");
@@ -420,7 +419,7 @@ static void a_slow_upload_does_not_hide_held_changes(void **state ATTR_UNUSED)
 	assert_stored("d/slow", 5, SHARD);
 }
 
-static void all_names_of_a_lost_file_are_dropped(void **state ATTR_UNUSED)
+static void all_names_of_a_lost_file_are_dropped(void **)
 {
 	first_checkpoint();
 	write_and_lose("a");
@@ -430,7 +429,7 @@ static void all_names_of_a_lost_file_are_dropped(void **state ATTR_UNUSED)
 	assert_first_checkpoint("latest s1 ");
 }
 
-static void a_link_does_not_store_a_held_file(void **state ATTR_UNUSED)
+static void a_link_does_not_store_a_held_file(void **)
 {
 	first_checkpoint();
 	write_and_lose("shard");
@@ -473,7 +472,7 @@ static void a_late_link_does_not_store_a_held_file(void **state)
 	}
 }
 
-static void a_refused_file_is_kept(void **state ATTR_UNUSED)
+static void a_refused_file_is_kept(void **)
 {
 	first_checkpoint();
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .locked = "locked" });
@@ -486,7 +485,7 @@ static void a_refused_file_is_kept(void **state ATTR_UNUSED)
 	assert_stored(stored_as("locked."), 4, SHARD);
 }
 
-static void work_after_the_loss_stays(void **state ATTR_UNUSED)
+static void work_after_the_loss_stays(void **)
 {
 	first_checkpoint();
 	second_checkpoint();
@@ -504,7 +503,7 @@ static void work_after_the_loss_stays(void **state ATTR_UNUSED)
 	assert_stored("s1/a", 1, SHARD);
 }
 
-static void many_changes_survive_a_crash_midway(void **state ATTR_UNUSED)
+static void many_changes_survive_a_crash_midway(void **)
 {
 	char path[16];
 	uint64_t ended;
@@ -565,7 +564,7 @@ static void set_option(const char *value)
 	assert_int_equal(mount_with("/m", URI, options, 2), 0);
 }
 
-static void a_mount_recovers_by_itself(void **state ATTR_UNUSED)
+static void a_mount_recovers_by_itself(void **)
 {
 	const uint64_t before = metric_value(METRIC_recovered_files);
 
@@ -579,7 +578,7 @@ static void a_mount_recovers_by_itself(void **state ATTR_UNUSED)
 	assert_first_checkpoint(".latest~ .s2~ latest s1 ");
 }
 
-static void the_option_may_give_a_delay(void **state ATTR_UNUSED)
+static void the_option_may_give_a_delay(void **)
 {
 	set_option("30s");
 	first_checkpoint();
@@ -593,7 +592,7 @@ static void the_option_may_give_a_delay(void **state ATTR_UNUSED)
 	assert_first_checkpoint("latest s1 ");
 }
 
-static void a_restart_of_the_cluster_is_no_loss(void **state ATTR_UNUSED)
+static void a_restart_of_the_cluster_is_no_loss(void **)
 {
 	set_option("auto");
 	first_checkpoint();
@@ -668,7 +667,7 @@ static void drop_part(unsigned more)
 	assert_string_equal(dropped("ou"), "");
 }
 
-static void a_loss_is_reported_for_an_hour(void **state ATTR_UNUSED)
+static void a_loss_is_reported_for_an_hour(void **)
 {
 	drop_part(0);
 	set_mode("out/task/part", 0600);
@@ -718,8 +717,7 @@ static void writing_the_name_ends_the_report(void **state)
 	}
 }
 
-static void many_losses_are_summarized_and_acknowledged(
-	void **state ATTR_UNUSED)
+static void many_losses_are_summarized_and_acknowledged(void **)
 {
 	drop_part(DROPPED_KEPT + 50);
 	assert_string_equal(dropped("out"), "/m/out/many");

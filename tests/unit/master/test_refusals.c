@@ -81,7 +81,7 @@ static void assert_settles(void)
 	assert_int_equal(count_files("/m"), objects);
 }
 
-static void a_refused_upload_is_kept_and_reported(void **state ATTR_UNUSED)
+static void a_refused_upload_is_kept_and_reported(void **)
 {
 	set_faults();
 	write_file("locked", 1, SIZE, BOTH);
@@ -103,7 +103,7 @@ static void a_refused_upload_is_kept_and_reported(void **state ATTR_UNUSED)
 	assert_null(strstr(warnings(), "refused"));
 }
 
-static void other_errors_are_never_final(void **state ATTR_UNUSED)
+static void other_errors_are_never_final(void **)
 {
 	static const int codes[] = { -EACCES, -EPERM,  -EDQUOT, -ENOSPC,
 				     -EROFS,  -EINVAL, -EIO };
@@ -117,8 +117,7 @@ static void other_errors_are_never_final(void **state ATTR_UNUSED)
 	assert_int_equal(refusals_count(tree()), 0);
 }
 
-static void a_refused_upload_keeps_the_version_at_its_old_name(
-	void **state ATTR_UNUSED)
+static void a_refused_upload_keeps_the_version_at_its_old_name(void **)
 {
 	store_run();
 	write_file("run/a", 3, SIZE, FIRST);
@@ -130,7 +129,7 @@ static void a_refused_upload_keeps_the_version_at_its_old_name(
 	assert_stored("run/b", 3, SIZE);
 }
 
-static void the_rest_of_a_directory_is_moved(void **state ATTR_UNUSED)
+static void the_rest_of_a_directory_is_moved(void **)
 {
 	store_run();
 	move("run", "old");
@@ -148,8 +147,7 @@ static void the_rest_of_a_directory_is_moved(void **state ATTR_UNUSED)
 }
 
 /* The move leaves run/a for the put to replace, so it is a leftover too. */
-static void a_refused_move_keeps_the_source_that_it_has_spared(
-	void **state ATTR_UNUSED)
+static void a_refused_move_keeps_the_source_that_it_has_spared(void **)
 {
 	store_run();
 	move("run", "old");
@@ -164,7 +162,7 @@ static void a_refused_move_keeps_the_source_that_it_has_spared(
 	assert_non_null(strstr(bucket_paths(), "run/a.conflict-"));
 }
 
-static void queued_removals_spare_a_leftover(void **state ATTR_UNUSED)
+static void queued_removals_spare_a_leftover(void **)
 {
 	store_run();
 	move("run/cold", "new");
@@ -178,7 +176,7 @@ static void queued_removals_spare_a_leftover(void **state ATTR_UNUSED)
 	assert_null(strstr(warnings(), "refused"));
 }
 
-static void a_new_file_does_not_replace_a_leftover(void **state ATTR_UNUSED)
+static void a_new_file_does_not_replace_a_leftover(void **)
 {
 	store_run();
 	move("run/cold", "new");
@@ -191,7 +189,7 @@ static void a_new_file_does_not_replace_a_leftover(void **state ATTR_UNUSED)
 	assert_non_null(strstr(bucket_paths(), "run/cold.conflict-"));
 }
 
-static void a_refused_exchange_keeps_both_files(void **state ATTR_UNUSED)
+static void a_refused_exchange_keeps_both_files(void **)
 {
 	store_run();
 	exchange("run/cold", "run/a");
@@ -200,7 +198,7 @@ static void a_refused_exchange_keeps_both_files(void **state ATTR_UNUSED)
 	assert_stored("run/cold", 2, SIZE);
 }
 
-static void a_half_done_exchange_keeps_both_files(void **state ATTR_UNUSED)
+static void a_half_done_exchange_keeps_both_files(void **)
 {
 	store_run();
 	exchange("run/a", "run/cold");
@@ -209,7 +207,7 @@ static void a_half_done_exchange_keeps_both_files(void **state ATTR_UNUSED)
 	assert_int_equal(count_files("/m"), 2);
 }
 
-static void a_refused_link_keeps_the_last_object(void **state ATTR_UNUSED)
+static void a_refused_link_keeps_the_last_object(void **)
 {
 	store_run();
 	hard_link("run/a", "locked");
@@ -220,7 +218,7 @@ static void a_refused_link_keeps_the_last_object(void **state ATTR_UNUSED)
 	assert_stored("run/a", 1, SIZE);
 }
 
-static void a_link_to_a_refused_name_is_undone(void **state ATTR_UNUSED)
+static void a_link_to_a_refused_name_is_undone(void **)
 {
 	store_run();
 	move("run/a", "locked");
@@ -229,7 +227,7 @@ static void a_link_to_a_refused_name_is_undone(void **state ATTR_UNUSED)
 	assert_stored("run/a", 1, SIZE);
 }
 
-static void later_changes_stay_behind_a_refused_upload(void **state ATTR_UNUSED)
+static void later_changes_stay_behind_a_refused_upload(void **)
 {
 	store_run();
 	create("run/2", S_IFDIR | 0755, false);
@@ -256,7 +254,7 @@ static void later_changes_stay_behind_a_refused_upload(void **state ATTR_UNUSED)
 	assert_false(bucket_has("run/a"));
 }
 
-static void only_locked_files_survive_a_removal(void **state ATTR_UNUSED)
+static void only_locked_files_survive_a_removal(void **)
 {
 	create("d", S_IFDIR | 0755, false);
 	write_file("d/a", 1, SIZE, FIRST);

@@ -14,7 +14,7 @@
 #define SIZE    (5 * MIB) /* three blocks */
 #define NAME_MS 3000      /* as CLIENT_IN_USE_MS */
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	return 0;
@@ -88,7 +88,7 @@ static unsigned home_of(const struct written *w)
 	return placement_home(&set, (struct block_id){ .file = w->id });
 }
 
-static void a_draft_stays_for_its_reader(void **state ATTR_UNUSED)
+static void a_draft_stays_for_its_reader(void **)
 {
 	const struct written old =
 		write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);
@@ -102,7 +102,7 @@ static void a_draft_stays_for_its_reader(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void an_earlier_version_in_a_draft_is_readable(void **state ATTR_UNUSED)
+static void an_earlier_version_in_a_draft_is_readable(void **)
 {
 	struct written w = draft_file("/data/a", SIZE, ON(2)), old;
 
@@ -117,7 +117,7 @@ static void an_earlier_version_in_a_draft_is_readable(void **state ATTR_UNUSED)
 	assert_readable(&w);
 }
 
-static void an_open_file_is_loaded_before_its_removal(void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_its_removal(void **)
 {
 	const struct written old = put_object("d/a", SIZE);
 
@@ -129,7 +129,7 @@ static void an_open_file_is_loaded_before_its_removal(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.bucket)->bytes, SIZE);
 }
 
-static void an_open_file_is_loaded_before_an_overwrite(void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_an_overwrite(void **)
 {
 	const struct written old = put_object("a", SIZE);
 	struct written w;
@@ -142,7 +142,7 @@ static void an_open_file_is_loaded_before_an_overwrite(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
-static bool not_received(void *owner ATTR_UNUSED, uint64_t position ATTR_UNUSED)
+static bool not_received(void *, uint64_t)
 {
 	return false;
 }
@@ -169,19 +169,17 @@ static void report_a_second_after(uint64_t pause_ms)
 	assert_readable(&old);
 }
 
-static void a_mountpoint_that_stalls_for_a_second_keeps_its_version(
-	void **state ATTR_UNUSED)
+static void a_mountpoint_that_stalls_for_a_second_keeps_its_version(void **)
 {
 	report_a_second_after(0);
 }
 
-static void a_version_outlasts_a_pause_of_the_master(void **state ATTR_UNUSED)
+static void a_version_outlasts_a_pause_of_the_master(void **)
 {
 	report_a_second_after(8000);
 }
 
-static void an_open_file_is_loaded_before_a_rename_over_it(
-	void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_a_rename_over_it(void **)
 {
 	const struct written old = put_object("d/a", SIZE);
 	const struct written other = put_object("d/b", MIB);
@@ -192,8 +190,7 @@ static void an_open_file_is_loaded_before_a_rename_over_it(
 	assert_readable(&old);
 }
 
-static void an_open_file_is_loaded_before_a_directory_move(
-	void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_a_directory_move(void **)
 {
 	const struct written old = put_object("d/a", SIZE);
 	const struct written w =
@@ -206,7 +203,7 @@ static void an_open_file_is_loaded_before_a_directory_move(
 	assert_readable(&w);
 }
 
-static void a_closed_file_is_not_loaded(void **state ATTR_UNUSED)
+static void a_closed_file_is_not_loaded(void **)
 {
 	const struct written old = put_object("a", SIZE);
 
@@ -216,7 +213,7 @@ static void a_closed_file_is_not_loaded(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void a_closed_file_delays_no_persisting(void **state ATTR_UNUSED)
+static void a_closed_file_delays_no_persisting(void **)
 {
 	const struct written old = put_object("a", SIZE);
 	const struct written w =
@@ -228,7 +225,7 @@ static void a_closed_file_delays_no_persisting(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void a_load_without_space_delays_for_a_while(void **state ATTR_UNUSED)
+static void a_load_without_space_delays_for_a_while(void **)
 {
 	const struct written old = put_object("a", 128 * MIB);
 
@@ -240,7 +237,7 @@ static void a_load_without_space_delays_for_a_while(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void a_load_without_space_delays_no_client(void **state ATTR_UNUSED)
+static void a_load_without_space_delays_no_client(void **)
 {
 	const struct written old = put_object("a", 128 * MIB);
 
@@ -266,7 +263,7 @@ static struct written overwrite_during_stall(uint64_t length)
 	return old;
 }
 
-static void persisting_waits_for_a_load_of_any_length(void **state ATTR_UNUSED)
+static void persisting_waits_for_a_load_of_any_length(void **)
 {
 	const struct written old = overwrite_during_stall(MIB);
 
@@ -279,7 +276,7 @@ static void persisting_waits_for_a_load_of_any_length(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
-static void a_running_load_is_progress(void **state ATTR_UNUSED)
+static void a_running_load_is_progress(void **)
 {
 	const struct written old = overwrite_during_stall(MIB);
 	struct persist_reply reply;
@@ -295,7 +292,7 @@ static void a_running_load_is_progress(void **state ATTR_UNUSED)
 }
 
 /* Each attempt runs for a while before it fails. */
-static void a_failing_load_is_reported_and_ends(void **state ATTR_UNUSED)
+static void a_failing_load_is_reported_and_ends(void **)
 {
 	const struct written old = put_object("a", MIB);
 	const struct persister *p = &f.master.master->term->persister;
@@ -320,7 +317,7 @@ static void a_failing_load_is_reported_and_ends(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void a_load_without_a_home_is_given_up(void **state ATTR_UNUSED)
+static void a_load_without_a_home_is_given_up(void **)
 {
 	const struct written old = put_object("a", SIZE);
 
@@ -346,7 +343,7 @@ static void a_load_without_a_home_is_given_up(void **state ATTR_UNUSED)
 	assert_false(is_in_bucket("a"));
 }
 
-static void a_long_load_yields_to_writers(void **state ATTR_UNUSED)
+static void a_long_load_yields_to_writers(void **)
 {
 	const struct written old = overwrite_during_stall(26 * MIB);
 
@@ -357,7 +354,7 @@ static void a_long_load_yields_to_writers(void **state ATTR_UNUSED)
 	fake_ufs_hold(f.bucket, false);
 }
 
-static void a_load_ends_with_its_last_reader(void **state ATTR_UNUSED)
+static void a_load_ends_with_its_last_reader(void **)
 {
 	overwrite_during_stall(MIB);
 	assert_within(READERS_MS + 2000,
@@ -365,7 +362,7 @@ static void a_load_ends_with_its_last_reader(void **state ATTR_UNUSED)
 	fake_ufs_hold(f.bucket, false);
 }
 
-static void a_stopping_worker_waits_for_no_load(void **state ATTR_UNUSED)
+static void a_stopping_worker_waits_for_no_load(void **)
 {
 	struct rpc_identity worker = f.me;
 	struct rpc_client *client = f.to[0];
@@ -384,7 +381,7 @@ static void a_stopping_worker_waits_for_no_load(void **state ATTR_UNUSED)
 	fake_ufs_hold(f.bucket, false);
 }
 
-static void a_load_outlasts_errors_of_the_storage(void **state ATTR_UNUSED)
+static void a_load_outlasts_errors_of_the_storage(void **)
 {
 	const struct written old = put_object("a", SIZE);
 
@@ -400,7 +397,7 @@ static void a_load_outlasts_errors_of_the_storage(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
-static void a_frozen_reader_keeps_its_version(void **state ATTR_UNUSED)
+static void a_frozen_reader_keeps_its_version(void **)
 {
 	const struct written old = put_object("a", SIZE);
 
@@ -411,7 +408,7 @@ static void a_frozen_reader_keeps_its_version(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
-static void a_version_is_not_evicted_before_its_report(void **s ATTR_UNUSED)
+static void a_version_is_not_evicted_before_its_report(void **)
 {
 	const struct written old = put_object("a", MIB);
 	const struct open_request req = { .id = old.id };
@@ -450,18 +447,18 @@ static void remove_in_outage_of_home(uint64_t before_ms, uint64_t after_ms)
 	assert_readable(&old);
 }
 
-static void a_change_waits_for_an_absent_home(void **state ATTR_UNUSED)
+static void a_change_waits_for_an_absent_home(void **)
 {
 	remove_in_outage_of_home(0, 6000);
 }
 
-static void a_change_waits_for_reports_to_a_new_home(void **state ATTR_UNUSED)
+static void a_change_waits_for_reports_to_a_new_home(void **)
 {
 	remove_in_outage_of_home(500, 0);
 }
 
 /* Clients retry after -ESHUTDOWN. */
-static void a_substitute_waits_for_the_only_copy(void **state ATTR_UNUSED)
+static void a_substitute_waits_for_the_only_copy(void **)
 {
 	const struct written old = put_object("a", MIB);
 	const unsigned home = home_of(&old), other = home % N_WORKERS + 1;
@@ -508,18 +505,18 @@ static void remove_during_move(bool directory)
 	}
 }
 
-static void a_version_follows_the_move_of_its_file(void **state ATTR_UNUSED)
+static void a_version_follows_the_move_of_its_file(void **)
 {
 	remove_during_move(false);
 }
 
-static void a_version_follows_the_move_of_its_directory(void **s ATTR_UNUSED)
+static void a_version_follows_the_move_of_its_directory(void **)
 {
 	remove_during_move(true);
 }
 
 /* The change of attributes is running when the file is moved and removed. */
-static void a_version_follows_a_chmod_and_a_move(void **state ATTR_UNUSED)
+static void a_version_follows_a_chmod_and_a_move(void **)
 {
 	struct set_attr_request req = { .at = at_path("/data/a"),
 					.given = GIVEN_MODE,
@@ -547,7 +544,7 @@ static void a_version_follows_a_chmod_and_a_move(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
-static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
+static void an_open_version_outlasts_the_leader(void **)
 {
 	const struct written old =
 		write_file("/data/a", MIB, ON(2), WRITE_MUST_CACHE);
@@ -560,7 +557,7 @@ static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(home_of(&old), &old), 0);
 }
 
-static void the_next_leader_serves_open_versions(void **state ATTR_UNUSED)
+static void the_next_leader_serves_open_versions(void **)
 {
 	const struct written stored = put_object("d/a", SIZE);
 	const struct written staged =
@@ -576,7 +573,7 @@ static void the_next_leader_serves_open_versions(void **state ATTR_UNUSED)
 	assert_readable(&staged);
 }
 
-static void files_of_a_removed_tree_are_read_too(void **state ATTR_UNUSED)
+static void files_of_a_removed_tree_are_read_too(void **)
 {
 	const struct written stored = put_object("d/e/a", SIZE);
 	const struct written staged =
@@ -590,8 +587,7 @@ static void files_of_a_removed_tree_are_read_too(void **state ATTR_UNUSED)
 }
 
 /* A worker that restarts forgets the reports, and may miss the next one. */
-static void readers_get_time_to_report_after_a_worker_restarts(
-	void **state ATTR_UNUSED)
+static void readers_get_time_to_report_after_a_worker_restarts(void **)
 {
 	const struct written old =
 		write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);
@@ -603,8 +599,7 @@ static void readers_get_time_to_report_after_a_worker_restarts(
 	assert_readable(&old);
 }
 
-static void restarting_workers_do_not_keep_a_closed_draft_forever(
-	void **state ATTR_UNUSED)
+static void restarting_workers_do_not_keep_a_closed_draft_forever(void **)
 {
 	const struct written old =
 		write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);

@@ -83,8 +83,7 @@ static void load_all(void)
 	assert_int_equal(f.workers[0].has.used + f.workers[1].has.used, FILES);
 }
 
-static void files_only_on_a_decommissioned_worker_are_copied(
-	void **state_ ATTR_UNUSED)
+static void files_only_on_a_decommissioned_worker_are_copied(void **)
 {
 	load_all();
 	assert_int_equal(decommission(77, false), -ENOENT);
@@ -100,7 +99,7 @@ static void files_only_on_a_decommissioned_worker_are_copied(
 	assert_int_equal(decommission(f.workers[1].id, false), 0);
 }
 
-static void failed_copies_are_counted_and_retried(void **state_ ATTR_UNUSED)
+static void failed_copies_are_counted_and_retried(void **)
 {
 	load_all();
 	f.workers[1].failing = 5;
@@ -116,7 +115,7 @@ static void failed_copies_are_counted_and_retried(void **state_ ATTR_UNUSED)
 	assert_int_equal(state.retire_files, 0);
 }
 
-static void rebalancing_keeps_its_rate(void **state_ ATTR_UNUSED)
+static void rebalancing_keeps_its_rate(void **)
 {
 	size_t moved;
 
@@ -142,7 +141,7 @@ static void rebalancing_keeps_its_rate(void **state_ ATTR_UNUSED)
 
 /* These workers keep moved files, as those of release 0.8.0 do.  Rebalancing
  * of many files would never end if it came back to them. */
-static void duplicates_that_stay_are_left_alone(void **state_ ATTR_UNUSED)
+static void duplicates_that_stay_are_left_alone(void **)
 {
 	worker_register(0);
 	wait_for(submit("load", "/data", false));
@@ -170,7 +169,7 @@ static void set_replication(uint32_t given, uint32_t copies)
 	assert_int_equal(await(), 0);
 }
 
-static void a_policy_creates_and_drops_replicas(void **state_ ATTR_UNUSED)
+static void a_policy_creates_and_drops_replicas(void **)
 {
 	load_all();
 	set_replication(GIVEN_MIN, 2);
@@ -209,8 +208,7 @@ static void report_removed(int n, uint64_t file)
 	assert_int_equal(await(), 0);
 }
 
-static void a_new_policy_restores_a_replica_that_was_just_dropped(
-	void **state_ ATTR_UNUSED)
+static void a_new_policy_restores_a_replica_that_was_just_dropped(void **)
 {
 	const uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -234,7 +232,7 @@ static void a_new_policy_restores_a_replica_that_was_just_dropped(
 	assert_int_equal(f.workers[1].has.used, 0);
 }
 
-static void a_new_leader_continues_the_replication(void **state_ ATTR_UNUSED)
+static void a_new_leader_continues_the_replication(void **)
 {
 	size_t before;
 
@@ -265,8 +263,7 @@ static void restart_master(void)
 	sim_run(f.loop, 1000);
 }
 
-static void a_drain_is_not_over_before_all_have_reported(
-	void **state_ ATTR_UNUSED)
+static void a_drain_is_not_over_before_all_have_reported(void **)
 {
 	load_all();
 	f.workers[1].failing = FILES;
@@ -284,7 +281,7 @@ static void a_drain_is_not_over_before_all_have_reported(
 }
 
 /* Another worker has some blocks, but may lack the rest. */
-static void a_file_of_many_blocks_is_drained(void **state_ ATTR_UNUSED)
+static void a_file_of_many_blocks_is_drained(void **)
 {
 	uint64_t file;
 
@@ -301,7 +298,7 @@ static void a_file_of_many_blocks_is_drained(void **state_ ATTR_UNUSED)
 	assert_true(state.settled);
 }
 
-static void a_copy_of_a_new_file_is_tried_again_soon(void **state_ ATTR_UNUSED)
+static void a_copy_of_a_new_file_is_tried_again_soon(void **)
 {
 	worker_register(0);
 	worker_register(1);
@@ -316,8 +313,7 @@ static void a_copy_of_a_new_file_is_tried_again_soon(void **state_ ATTR_UNUSED)
 
 static int early_code;
 
-static void on_early(struct rpc_pending *p ATTR_UNUSED, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_early(struct rpc_pending *, int code, const void *)
 {
 	early_code = code;
 }
@@ -339,7 +335,7 @@ static int ask_early(const struct rpc_method *method, const void *req)
 	return early_code;
 }
 
-static void commands_wait_for_workers_that_come_back(void **state_ ATTR_UNUSED)
+static void commands_wait_for_workers_that_come_back(void **)
 {
 	const struct set_rule_request pin = {
 		.origin = { 10, 1 },

@@ -65,8 +65,7 @@ static void serve_load_files(void *role, struct rpc_call *call,
 				.results = { results, req->files.n } });
 }
 
-static void serve_heed(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request ATTR_UNUSED)
+static void serve_heed(void *, struct rpc_call *call, const void *)
 {
 	rpc_reply(call, &(struct heed_reply){ 0 });
 }
@@ -132,8 +131,7 @@ static void node_stop(struct node *n)
 }
 
 /* Moved files stay, which rebalancing tolerates. */
-static void serve_drop(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request ATTR_UNUSED)
+static void serve_drop(void *, struct rpc_call *call, const void *)
 {
 	rpc_reply(call, &(struct drop_reply){ 0 });
 }
@@ -265,7 +263,7 @@ static void replicate(const char *path)
 	visits();
 }
 
-static void without_policies_no_event_visits_a_file(void **state ATTR_UNUSED)
+static void without_policies_no_event_visits_a_file(void **)
 {
 	cluster_load(4, 2 * FEW);
 	node_add();
@@ -279,7 +277,7 @@ static void without_policies_no_event_visits_a_file(void **state ATTR_UNUSED)
 	assert_int_equal(term()->policy_updater.visited, 0);
 }
 
-static void a_policy_visits_only_its_subtree(void **state ATTR_UNUSED)
+static void a_policy_visits_only_its_subtree(void **)
 {
 	cluster_load(4, MANY);
 	visits();
@@ -293,7 +291,7 @@ static void a_policy_visits_only_its_subtree(void **state ATTR_UNUSED)
 	assert_int_equal(visits(), 0);
 }
 
-static void a_loss_visits_only_that_workers_files(void **state ATTR_UNUSED)
+static void a_loss_visits_only_that_workers_files(void **)
 {
 	cluster_load(20, 2 * FEW);
 	replicate("/data");
@@ -305,7 +303,7 @@ static void a_loss_visits_only_that_workers_files(void **state ATTR_UNUSED)
 	assert_in_range(visits(), lost, 7 * lost);
 }
 
-static void a_loss_takes_unreported_replicas_too(void **state ATTR_UNUSED)
+static void a_loss_takes_unreported_replicas_too(void **)
 {
 	cluster_load(3, 2 * FEW);
 	require_replicas("/data", 2);
@@ -316,7 +314,7 @@ static void a_loss_takes_unreported_replicas_too(void **state ATTR_UNUSED)
 	assert_int_equal(nodes[1].has.used + nodes[2].has.used, 4 * FEW);
 }
 
-static void a_rolling_restart_copies_nothing(void **state ATTR_UNUSED)
+static void a_rolling_restart_copies_nothing(void **)
 {
 	cluster_load(4, 2 * FEW);
 	replicate("/data");
@@ -339,7 +337,7 @@ static void a_rolling_restart_copies_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(copied, nodes[0].has.used);
 }
 
-static void an_evicted_replica_is_restored(void **state ATTR_UNUSED)
+static void an_evicted_replica_is_restored(void **)
 {
 	size_t at = 0;
 
@@ -355,7 +353,7 @@ static void an_evicted_replica_is_restored(void **state ATTR_UNUSED)
 	assert_in_range(visits(), 1, 10);
 }
 
-static void failures_are_retried_with_a_backoff(void **state ATTR_UNUSED)
+static void failures_are_retried_with_a_backoff(void **)
 {
 	cluster_load(2, 2 * FEW);
 	loads = LOADS_FAIL;
@@ -379,7 +377,7 @@ static bool is_drained(void)
 	return replicator_state(&term()->replicator).settled;
 }
 
-static void a_drain_needs_another_worker(void **state ATTR_UNUSED)
+static void a_drain_needs_another_worker(void **)
 {
 	cluster_load(2, 2 * FEW);
 	loads = LOADS_FAIL;
@@ -397,7 +395,7 @@ static void a_drain_needs_another_worker(void **state ATTR_UNUSED)
 	assert_int_equal(nodes[1].has.used, 2 * FEW);
 }
 
-static void a_drain_does_not_rely_on_a_stopped_worker(void **state ATTR_UNUSED)
+static void a_drain_does_not_rely_on_a_stopped_worker(void **)
 {
 	const struct map_slot *slot;
 	size_t at = 0;
@@ -412,7 +410,7 @@ static void a_drain_does_not_rely_on_a_stopped_worker(void **state ATTR_UNUSED)
 		assert_non_null(map_get(&nodes[2].has, slot->key));
 }
 
-static void a_repeated_drain_restores_evicted_files(void **state ATTR_UNUSED)
+static void a_repeated_drain_restores_evicted_files(void **)
 {
 	size_t at = 0;
 
@@ -487,7 +485,7 @@ static void grow_full_cluster(void)
 	assert_true(copied > 0);
 }
 
-static void a_new_worker_relieves_half_full_ones(void **state ATTR_UNUSED)
+static void a_new_worker_relieves_half_full_ones(void **)
 {
 	cluster_load(2, 2 * FEW);
 	fill(2, 40);
@@ -505,7 +503,7 @@ static void a_new_worker_relieves_half_full_ones(void **state ATTR_UNUSED)
 	assert_int_equal(visits(), 0);
 }
 
-static void one_more_among_many_visits_no_file(void **state ATTR_UNUSED)
+static void one_more_among_many_visits_no_file(void **)
 {
 	cluster_load(20, 2 * FEW);
 	fill(20, 90);
@@ -514,7 +512,7 @@ static void one_more_among_many_visits_no_file(void **state ATTR_UNUSED)
 	assert_int_equal(term()->replicator.visited, 0);
 }
 
-static void a_job_starts_no_rebalancing(void **state ATTR_UNUSED)
+static void a_job_starts_no_rebalancing(void **)
 {
 	cluster_load(2, 2 * FEW);
 	f.master.master->term->replicator.is_for_job = true;
@@ -524,7 +522,7 @@ static void a_job_starts_no_rebalancing(void **state ATTR_UNUSED)
 	assert_int_equal(term()->replicator.visited, 0);
 }
 
-static void stopped_rebalancing_stays_stopped(void **state ATTR_UNUSED)
+static void stopped_rebalancing_stays_stopped(void **)
 {
 	grow_full_cluster();
 	call_master(RPC_MASTER_METHOD(replication),
@@ -541,7 +539,7 @@ static void stopped_rebalancing_stays_stopped(void **state ATTR_UNUSED)
 	assert_int_equal(asked, 0);
 }
 
-static void automatic_rebalancing_pauses_for_a_restart(void **state ATTR_UNUSED)
+static void automatic_rebalancing_pauses_for_a_restart(void **)
 {
 	grow_full_cluster();
 	node_stop(&nodes[0]);
@@ -554,15 +552,14 @@ static void automatic_rebalancing_pauses_for_a_restart(void **state ATTR_UNUSED)
 	assert_true(asked > 0);
 }
 
-static void a_drain_does_not_outwait_automatic_rebalancing(
-	void **state ATTR_UNUSED)
+static void a_drain_does_not_outwait_automatic_rebalancing(void **)
 {
 	grow_full_cluster();
 	assert_true(is_rebalancing());
 	assert_true(is_drained());
 }
 
-static void workers_that_have_left_start_nothing(void **state ATTR_UNUSED)
+static void workers_that_have_left_start_nothing(void **)
 {
 	cluster_load(2, 2 * FEW);
 	fill(2, 40);
@@ -576,7 +573,7 @@ static void workers_that_have_left_start_nothing(void **state ATTR_UNUSED)
 }
 
 /* In a large cluster of spot nodes, the walk would never end. */
-static void a_loss_does_not_repeat_the_automatic_walk(void **state ATTR_UNUSED)
+static void a_loss_does_not_repeat_the_automatic_walk(void **)
 {
 	grow_full_cluster();
 	const uint64_t visited = term()->replicator.visited;
@@ -587,7 +584,7 @@ static void a_loss_does_not_repeat_the_automatic_walk(void **state ATTR_UNUSED)
 	assert_int_equal(term()->replicator.visited, visited);
 }
 
-static void further_new_workers_are_filled_too(void **state ATTR_UNUSED)
+static void further_new_workers_are_filled_too(void **)
 {
 	grow_full_cluster();
 	node_add();
@@ -597,7 +594,7 @@ static void further_new_workers_are_filled_too(void **state ATTR_UNUSED)
 }
 
 /* `admin decommission` waits for complete counts, even with --unpersisted. */
-static void the_automatic_walk_delays_no_count(void **state ATTR_UNUSED)
+static void the_automatic_walk_delays_no_count(void **)
 {
 	struct replicator *r;
 

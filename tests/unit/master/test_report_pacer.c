@@ -18,14 +18,13 @@ static size_t in_this_turn, most_in_a_turn;
 static uint32_t served[LARGE + 1];
 static unsigned n_served, n_answered, n_waiting;
 
-static void on_turn_end(struct task *t ATTR_UNUSED)
+static void on_turn_end(struct task *)
 {
 	in_this_turn = 0;
 }
 
 /* `number` stands for the number of files. */
-static void serve_holds(void *role ATTR_UNUSED, struct rpc_call *call,
-			const void *request)
+static void serve_holds(void *, struct rpc_call *call, const void *request)
 {
 	const struct holds_request *req = request;
 	const struct paced_report report = { call, request, serve_holds,
@@ -42,18 +41,17 @@ static void serve_holds(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &(struct holds_reply){ 0 });
 }
 
-static void on_waiting(void *owner ATTR_UNUSED, uint32_t worker ATTR_UNUSED)
+static void on_waiting(void *, uint32_t)
 {
 	n_waiting++;
 }
 
-static void on_answered(struct rpc_pending *p ATTR_UNUSED, int code,
-			const void *reply ATTR_UNUSED)
+static void on_answered(struct rpc_pending *, int code, const void *)
 {
 	n_answered += !code;
 }
 
-static void large_reports_take_turns(void **state ATTR_UNUSED)
+static void large_reports_take_turns(void **)
 {
 	static const rpc_handler handlers[] = { [MASTER_CALL_holds] =
 							serve_holds };

@@ -41,8 +41,7 @@ static struct fixture {
 	uint64_t file, holders;
 } f;
 
-static void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *, int code, const void *)
 {
 	f.calls++;
 	f.code = code;
@@ -64,8 +63,7 @@ static void call(struct rpc_client *to, const struct rpc_method *method,
 
 /* ---- the worker ---- */
 
-static void serve_drop(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_drop(void *, struct rpc_call *call, const void *request)
 {
 	const struct drop_request *req = request;
 	const struct drop_reply reply = { 0 };
@@ -196,7 +194,7 @@ static void worker_open(void)
 	server_open();
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	unsigned i;
 
@@ -222,7 +220,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	unsigned i;
 
@@ -242,8 +240,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_transferred(struct journal_transfer *h ATTR_UNUSED,
-			   int code ATTR_UNUSED)
+static void on_transferred(struct journal_transfer *, int)
 {
 }
 
@@ -271,8 +268,7 @@ static unsigned next_leader(void)
 	return sim_quorum_elect(&f.q);
 }
 
-static void the_next_leader_needs_only_an_incremental_report(
-	void **state ATTR_UNUSED)
+static void the_next_leader_needs_only_an_incremental_report(void **)
 {
 	unsigned leader;
 
@@ -287,7 +283,7 @@ static void the_next_leader_needs_only_an_incremental_report(
 	assert_false(f.report);
 }
 
-static void a_missed_report_triggers_a_full_one(void **state ATTR_UNUSED)
+static void a_missed_report_triggers_a_full_one(void **)
 {
 	send_holds(1, 1, false, f.file);
 	assert_true(f.report);
@@ -303,7 +299,7 @@ static void a_missed_report_triggers_a_full_one(void **state ATTR_UNUSED)
 
 /* The file became stale under another leader, before the worker registered
  * again. */
-static void the_next_leader_drops_stale_files(void **state ATTR_UNUSED)
+static void the_next_leader_drops_stale_files(void **)
 {
 	const uint64_t old = f.file;
 	unsigned leader;
@@ -323,8 +319,7 @@ static void the_next_leader_drops_stale_files(void **state ATTR_UNUSED)
 		holders_files_held(&f.q.at[leader].master->reports.holders), 0);
 }
 
-static void a_worker_that_registers_late_drops_stale_files_too(
-	void **state ATTR_UNUSED)
+static void a_worker_that_registers_late_drops_stale_files_too(void **)
 {
 	const uint64_t old = f.file;
 	unsigned leader;
@@ -350,7 +345,7 @@ static void a_worker_that_registers_late_drops_stale_files_too(
 }
 
 /* The worker was unreachable until another master became the leader. */
-static void a_failed_drop_is_repeated_in_a_later_term(void **state ATTR_UNUSED)
+static void a_failed_drop_is_repeated_in_a_later_term(void **)
 {
 	const uint64_t old = f.file;
 
@@ -370,8 +365,7 @@ static void a_failed_drop_is_repeated_in_a_later_term(void **state ATTR_UNUSED)
 }
 
 /* The worker has reported its changes only to the leader in between. */
-static void an_old_worker_sends_a_returning_leader_a_full_report(
-	void **state ATTR_UNUSED)
+static void an_old_worker_sends_a_returning_leader_a_full_report(void **)
 {
 	f.old = true;
 	register_worker(0);
@@ -388,7 +382,7 @@ static void an_old_worker_sends_a_returning_leader_a_full_report(
 
 /* Another master leads by now, and has created files that this one does not
  * know. */
-static void a_leader_without_a_lease_drops_nothing(void **state ATTR_UNUSED)
+static void a_leader_without_a_lease_drops_nothing(void **)
 {
 	const uint64_t new = f.file + 1000;
 	const struct holds_request req = {
@@ -418,7 +412,7 @@ static void a_leader_without_a_lease_drops_nothing(void **state ATTR_UNUSED)
 }
 
 /* Reports bypass the journal, and can overtake it. */
-static void a_file_may_be_reported_before_it_is_known(void **state ATTR_UNUSED)
+static void a_file_may_be_reported_before_it_is_known(void **)
 {
 	struct loop *const *a = &f.q.at[0].loop, *const *b = &f.q.at[1].loop;
 	struct inode_view v;
@@ -442,7 +436,7 @@ static void a_file_may_be_reported_before_it_is_known(void **state ATTR_UNUSED)
 }
 
 /* A client must not be able to send block reports. */
-static void only_workers_report(void **state ATTR_UNUSED)
+static void only_workers_report(void **)
 {
 	const struct holds_request req = {
 		.worker = f.id, .life = LIFE, .number = 1, .full = true

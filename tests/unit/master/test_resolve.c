@@ -77,7 +77,7 @@ static int suspect(uint64_t id)
 	return await();
 }
 
-static void a_path_is_found_without_listing(void **state ATTR_UNUSED)
+static void a_path_is_found_without_listing(void **)
 {
 	uint64_t lists;
 
@@ -92,7 +92,7 @@ static void a_path_is_found_without_listing(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 3);
 }
 
-static void a_name_is_told_with_those_behind_it(void **state ATTR_UNUSED)
+static void a_name_is_told_with_those_behind_it(void **)
 {
 	uint64_t dir, b;
 
@@ -116,7 +116,7 @@ static void a_name_is_told_with_those_behind_it(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 22);
 }
 
-static void an_unknown_name_is_asked_for_once_a_ttl(void **state ATTR_UNUSED)
+static void an_unknown_name_is_asked_for_once_a_ttl(void **)
 {
 	uint64_t stats;
 
@@ -131,7 +131,7 @@ static void an_unknown_name_is_asked_for_once_a_ttl(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/x", false), 0);
 }
 
-static void a_listing_counts_as_an_answer_for_a_ttl(void **state ATTR_UNUSED)
+static void a_listing_counts_as_an_answer_for_a_ttl(void **)
 {
 	uint64_t stats;
 
@@ -146,7 +146,7 @@ static void a_listing_counts_as_an_answer_for_a_ttl(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/x", false), 0);
 }
 
-static void names_that_cannot_be_are_refused(void **state ATTR_UNUSED)
+static void names_that_cannot_be_are_refused(void **)
 {
 	assert_int_equal(mount("/data"), 0);
 	assert_int_equal(stat_path("/data", false), 0);
@@ -157,7 +157,7 @@ static void names_that_cannot_be_are_refused(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/x/y", false), -ENOENT);
 }
 
-static void a_changed_object_is_a_new_version(void **state ATTR_UNUSED)
+static void a_changed_object_is_a_new_version(void **)
 {
 	uint64_t old;
 
@@ -174,7 +174,7 @@ static void a_changed_object_is_a_new_version(void **state ATTR_UNUSED)
 	assert_int_equal(getattr(old), -ESTALE);
 }
 
-static void a_suspect_is_looked_at_again(void **state ATTR_UNUSED)
+static void a_suspect_is_looked_at_again(void **)
 {
 	uint64_t id;
 
@@ -217,8 +217,7 @@ static void suspect_twice(uint64_t id, const char *changed, unsigned wanted)
 	assert_int_equal(n_stats(), stats + wanted);
 }
 
-static void a_second_suspicion_asks_only_while_the_version_is_known(
-	void **state ATTR_UNUSED)
+static void a_second_suspicion_asks_only_while_the_version_is_known(void **)
 {
 	const struct fake_ufs_faults slow = { .stat_back_ms = 100 };
 
@@ -235,8 +234,7 @@ static void a_second_suspicion_asks_only_while_the_version_is_known(
 	assert_int_equal(f.length, 20);
 }
 
-static void a_page_that_travels_says_nothing_of_a_suspect(
-	void **state ATTR_UNUSED)
+static void a_page_that_travels_says_nothing_of_a_suspect(void **)
 {
 	const struct fake_ufs_faults slow = { .list_back_ms = 100,
 					      .stat_back_ms = 500 };
@@ -263,8 +261,7 @@ static void a_page_that_travels_says_nothing_of_a_suspect(
 
 /* A page answers a lookup; then the name goes and comes again while the answer
  * that nobody needs is on its way. */
-static void who_comes_after_a_page_has_answered_asks_anew(
-	void **state ATTR_UNUSED)
+static void who_comes_after_a_page_has_answered_asks_anew(void **)
 {
 	const struct fake_ufs_faults slow = { .stat_back_ms = 8000 };
 	struct lookup_request req = { .parent = 0, .name = bytes("x") };
@@ -296,8 +293,7 @@ static void who_comes_after_a_page_has_answered_asks_anew(
 	assert_int_equal(f.length, 77);
 }
 
-static void a_refresh_of_a_name_sees_what_came_before_it(
-	void **state ATTR_UNUSED)
+static void a_refresh_of_a_name_sees_what_came_before_it(void **)
 {
 	const struct fake_ufs_faults slow = { .stat_back_ms = 100 };
 	const struct stat_request look = { .path = bytes("/data/x"),
@@ -327,7 +323,7 @@ static void a_refresh_of_a_name_sees_what_came_before_it(
 	assert_int_equal(f.length, 77);
 }
 
-static void names_one_after_the_other_make_a_listing(void **state ATTR_UNUSED)
+static void names_one_after_the_other_make_a_listing(void **)
 {
 	uint64_t lists, stats;
 	char path[32];
@@ -347,7 +343,7 @@ static void names_one_after_the_other_make_a_listing(void **state ATTR_UNUSED)
 	assert_in_range(n_stats(), stats + 3, stats + 5);
 }
 
-static void a_large_directory_is_not_listed_by_the_way(void **state ATTR_UNUSED)
+static void a_large_directory_is_not_listed_by_the_way(void **)
 {
 	const struct fake_ufs_faults small = { .page = 2 };
 	uint64_t lists;
@@ -397,7 +393,7 @@ static void put_directories(int n)
 	assert_int_equal(list("/data/p"), 0);
 }
 
-static void those_beside_two_directories_are_listed(void **state ATTR_UNUSED)
+static void those_beside_two_directories_are_listed(void **)
 {
 	uint64_t lists, stats;
 	int i;
@@ -415,7 +411,7 @@ static void those_beside_two_directories_are_listed(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 20);
 }
 
-static void files_and_mounts_are_not_listed_beside(void **state ATTR_UNUSED)
+static void files_and_mounts_are_not_listed_beside(void **)
 {
 	uint64_t lists;
 
@@ -428,7 +424,7 @@ static void files_and_mounts_are_not_listed_beside(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 3);
 }
 
-static void a_listing_beside_ends_where_it_is_long(void **state ATTR_UNUSED)
+static void a_listing_beside_ends_where_it_is_long(void **)
 {
 	const struct fake_ufs_faults small = { .page = 3 };
 	uint64_t lists;
@@ -456,7 +452,7 @@ static void a_listing_beside_ends_where_it_is_long(void **state ATTR_UNUSED)
 /* A listing that was given up leaves no trace: what is asked for by itself is
  * what it was found to be. */
 static void a_directory_becomes_a_file_after_a_listing_that_was_given_up(
-	void **state ATTR_UNUSED)
+	void **)
 {
 	const struct fake_ufs_faults small = { .page = 2 };
 	char path[32];
@@ -496,7 +492,7 @@ static void on_paths(struct rpc_pending *p, int code, const void *reply)
 				      (const char *)r->paths.at[i].ptr);
 }
 
-static void files_have_their_paths_by_id(void **state ATTR_UNUSED)
+static void files_have_their_paths_by_id(void **)
 {
 	uint64_t ids[3] = { 1 };
 	const struct paths_request req = { { ids, 3 } };

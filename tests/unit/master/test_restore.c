@@ -93,7 +93,7 @@ static void back_up(struct disk_journal *j)
 	put_file(f.bytes, f.len);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	struct disk_journal j = { 0 };
 	uint64_t i;
@@ -111,7 +111,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	free(f.raft);
 	free(f.file);
@@ -121,9 +121,8 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int on_compare(void *owner ATTR_UNUSED, struct namespace *ns,
-		      schema_bytes versions ATTR_UNUSED, uint32_t format,
-		      struct err *err ATTR_UNUSED)
+static int on_compare(void *, struct namespace *ns, schema_bytes,
+		      uint32_t format, struct err *)
 {
 	assert_true(namespace_has_format(ns, FORMAT_0_9));
 	f.compared_format = format;
@@ -178,8 +177,7 @@ static size_t files_in(const char *dir)
 	return n;
 }
 
-static void a_new_cluster_starts_with_the_namespace_of_a_backup(
-	void **state ATTR_UNUSED)
+static void a_new_cluster_starts_with_the_namespace_of_a_backup(void **)
 {
 	struct disk_journal j;
 
@@ -193,7 +191,7 @@ static void a_new_cluster_starts_with_the_namespace_of_a_backup(
 	disk_journal_stop(&j);
 }
 
-static void an_old_backup_is_migrated(void **state ATTR_UNUSED)
+static void an_old_backup_is_migrated(void **)
 {
 	struct disk_journal j;
 
@@ -206,7 +204,7 @@ static void an_old_backup_is_migrated(void **state ATTR_UNUSED)
 	disk_journal_stop(&j);
 }
 
-static void repeating_a_restore_keeps_later_changes(void **state ATTR_UNUSED)
+static void repeating_a_restore_keeps_later_changes(void **)
 {
 	struct disk_journal j;
 
@@ -230,15 +228,14 @@ static void is_refused(const uint8_t *with, int code, const char *message)
 	assert_int_equal(files_in(f.new), 0);
 }
 
-static void another_key_is_refused_before_anything_is_written(
-	void **state ATTR_UNUSED)
+static void another_key_is_refused_before_anything_is_written(void **)
 {
 	uint8_t other[SECRET_KEY_LEN] = "another one";
 
 	is_refused(other, -EACCES, "another key");
 }
 
-static void a_file_that_is_not_a_backup_is_refused(void **state ATTR_UNUSED)
+static void a_file_that_is_not_a_backup_is_refused(void **)
 {
 	put_file("text", 4);
 	is_refused(key, -EBADMSG, "not an acached backup");
@@ -248,14 +245,14 @@ static void a_file_that_is_not_a_backup_is_refused(void **state ATTR_UNUSED)
 	is_refused(key, -ENOENT, "No such file");
 }
 
-static void a_backup_of_a_later_version_is_refused(void **state ATTR_UNUSED)
+static void a_backup_of_a_later_version_is_refused(void **)
 {
 	f.bytes[f.len - 12]++;
 	put_file(f.bytes, f.len);
 	is_refused(key, -EPROTONOSUPPORT, "a later release of acached");
 }
 
-static void a_backup_truncated_anywhere_is_refused(void **state ATTR_UNUSED)
+static void a_backup_truncated_anywhere_is_refused(void **)
 {
 	size_t len;
 
@@ -265,7 +262,7 @@ static void a_backup_truncated_anywhere_is_refused(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_flipped_bit_is_found_wherever_it_is(void **state ATTR_UNUSED)
+static void a_flipped_bit_is_found_wherever_it_is(void **)
 {
 	size_t at;
 
@@ -285,7 +282,7 @@ static void a_flipped_bit_is_found_wherever_it_is(void **state ATTR_UNUSED)
 	assert_int_equal(files_in(f.new), 0);
 }
 
-static void an_existing_master_is_left_unchanged(void **state ATTR_UNUSED)
+static void an_existing_master_is_left_unchanged(void **)
 {
 	struct disk_journal j;
 
@@ -315,7 +312,7 @@ static bool kill_after(useconds_t us)
 	return WIFEXITED(status);
 }
 
-static void a_killed_restore_can_be_repeated(void **state ATTR_UNUSED)
+static void a_killed_restore_can_be_repeated(void **)
 {
 	struct disk_journal j;
 	useconds_t us;

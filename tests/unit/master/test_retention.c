@@ -12,7 +12,7 @@
 #define SIZE        (300 * KIB)
 #define A_LONG_TIME 60000 /* with several sweeps of the workers */
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	cluster_begin(1, 32 * MIB);
 	return 0;
@@ -23,7 +23,7 @@ static uint64_t cached_on(unsigned worker, const struct written *w)
 	return store_present(f.workers[worker].store, w->id, 0, w->length);
 }
 
-static void a_persisted_draft_becomes_a_cached_file(void **state ATTR_UNUSED)
+static void a_persisted_draft_becomes_a_cached_file(void **)
 {
 	const struct written w =
 		write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);
@@ -40,7 +40,7 @@ static void a_persisted_draft_becomes_a_cached_file(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.bucket)->reads, 0);
 }
 
-static void a_through_write_is_not_cached(void **state ATTR_UNUSED)
+static void a_through_write_is_not_cached(void **)
 {
 	struct written w = draft_file("/data/a", SIZE, ON(1));
 
@@ -53,7 +53,7 @@ static void a_through_write_is_not_cached(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &w), 0);
 }
 
-static void an_open_draft_stays_and_is_cached_later(void **state ATTR_UNUSED)
+static void an_open_draft_stays_and_is_cached_later(void **)
 {
 	struct written w = draft_file("/data/a", SIZE, ON(1));
 
@@ -66,7 +66,7 @@ static void an_open_draft_stays_and_is_cached_later(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w) && cached_on(1, &w) == SIZE);
 }
 
-static void an_abandoned_draft_is_deleted(void **state ATTR_UNUSED)
+static void an_abandoned_draft_is_deleted(void **)
 {
 	const struct written kept =
 		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
@@ -77,7 +77,7 @@ static void an_abandoned_draft_is_deleted(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &kept), 0);
 }
 
-static void a_dead_writer_leaves_only_committed_data(void **state ATTR_UNUSED)
+static void a_dead_writer_leaves_only_committed_data(void **)
 {
 	struct written committed = draft_file("/data/a", SIZE, ON(1));
 	const struct written w = draft_file("/data/b", SIZE, ON(1));
@@ -90,7 +90,7 @@ static void a_dead_writer_leaves_only_committed_data(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &committed), 0);
 }
 
-static void a_persist_operation_retains_its_draft(void **state ATTR_UNUSED)
+static void a_persist_operation_retains_its_draft(void **)
 {
 	const struct written w =
 		write_file("/data/a", SIZE, ON(1), WRITE_ASYNC_THROUGH);
@@ -114,7 +114,7 @@ static void a_persist_operation_retains_its_draft(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 
-static void drafts_of_replaced_files_are_deleted(void **state ATTR_UNUSED)
+static void drafts_of_replaced_files_are_deleted(void **)
 {
 	const struct written all[] = {
 		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE),
@@ -132,7 +132,7 @@ static void drafts_of_replaced_files_are_deleted(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(3, &w), 0);
 }
 
-static void drafts_below_a_removed_tree_are_deleted(void **state ATTR_UNUSED)
+static void drafts_below_a_removed_tree_are_deleted(void **)
 {
 	const struct written w =
 		write_file("/data/d/e/a", SIZE, ON(1), WRITE_MUST_CACHE);
@@ -142,7 +142,7 @@ static void drafts_below_a_removed_tree_are_deleted(void **state ATTR_UNUSED)
 	assert_within(REPLACED_MS + PROMPTLY, !drafted_on(&w));
 }
 
-static void a_worker_that_was_away_catches_up(void **state ATTR_UNUSED)
+static void a_worker_that_was_away_catches_up(void **)
 {
 	const struct written kept =
 		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
@@ -161,7 +161,7 @@ static void a_worker_that_was_away_catches_up(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &kept), 0);
 }
 
-static void a_foreign_master_deletes_no_draft(void **state ATTR_UNUSED)
+static void a_foreign_master_deletes_no_draft(void **)
 {
 	const struct draft_info info = { .draft = 7, .ino = 7 };
 	const struct keep_request req = {
@@ -198,7 +198,7 @@ static void assert_still_staged(const struct written *w)
 	run(2000);
 }
 
-static void freeing_the_cache_keeps_drafts(void **state ATTR_UNUSED)
+static void freeing_the_cache_keeps_drafts(void **)
 {
 	const struct written w =
 		write_file("/data/a", 3 * MIB, ON(1) | ON(2), WRITE_MUST_CACHE);
@@ -232,7 +232,7 @@ static void freeing_the_cache_keeps_drafts(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 
-static void a_full_worker_speeds_up_persisting(void **state ATTR_UNUSED)
+static void a_full_worker_speeds_up_persisting(void **)
 {
 	struct written w =
 		write_file("/data/a", SIZE, ON(1), WRITE_ASYNC_THROUGH);
@@ -245,7 +245,7 @@ static void a_full_worker_speeds_up_persisting(void **state ATTR_UNUSED)
 	assert_within(1500, bucket_has("b", &w));
 }
 
-static void writes_can_exceed_a_workers_capacity(void **state ATTR_UNUSED)
+static void writes_can_exceed_a_workers_capacity(void **)
 {
 	struct written all[24];
 	char name[32];

@@ -104,12 +104,12 @@ static void sweep(bool fails_over)
 			}
 }
 
-static void a_returning_file_causes_no_conflict(void **state ATTR_UNUSED)
+static void a_returning_file_causes_no_conflict(void **)
 {
 	sweep(false);
 }
 
-static void a_file_may_return_before_a_failover(void **state ATTR_UNUSED)
+static void a_file_may_return_before_a_failover(void **)
 {
 	sweep(true);
 }

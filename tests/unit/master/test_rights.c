@@ -27,7 +27,7 @@ static void apply(struct journal_record record)
 	assert_int_equal(t.res.code, 0);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const schema_bytes paths[] = { { "/a/b", 4 }, { "/a/c", 4 } };
 
@@ -50,7 +50,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tree_close(&t);
 	return 0;
@@ -91,7 +91,7 @@ static const char *narrow(const struct principal *caller, const char *path)
 	return text;
 }
 
-static void narrowing_never_widens(void **state ATTR_UNUSED)
+static void narrowing_never_widens(void **)
 {
 	assert_string_equal(narrow(&host, NULL), "/a/b;/a/c;");
 	assert_true(r.principal.read_only);
@@ -106,7 +106,7 @@ static void narrowing_never_widens(void **state ATTR_UNUSED)
 	assert_false(r.principal.read_only);
 }
 
-static void a_narrowed_certificate_gets_no_other(void **state ATTR_UNUSED)
+static void a_narrowed_certificate_gets_no_other(void **)
 {
 	struct principal program;
 
@@ -118,7 +118,7 @@ static void a_narrowed_certificate_gets_no_other(void **state ATTR_UNUSED)
 	assert_int_equal(get(&program), -EACCES);
 }
 
-static void a_ttl_limits_only_enrolling(void **state ATTR_UNUSED)
+static void a_ttl_limits_only_enrolling(void **)
 {
 	const struct principal enrolling = { .role = PRINCIPAL_ENROLLING,
 					     .token = TOKEN };
@@ -148,7 +148,7 @@ static void set_user(enum user_action action, uint32_t given, uint32_t rights)
 			    .sealed = { "sealed", 6 } } } });
 }
 
-static void a_user_gets_its_current_rights(void **state ATTR_UNUSED)
+static void a_user_gets_its_current_rights(void **)
 {
 	struct principal ann = { .role = PRINCIPAL_USER, .name = { "ann", 3 } };
 	struct principal local;

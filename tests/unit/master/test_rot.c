@@ -98,7 +98,7 @@ static void list_files(void)
 	free(pattern);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	int tell[2], status;
 	pid_t child;
@@ -118,7 +118,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tempdir_remove(f.good);
 	return 0;
@@ -275,7 +275,7 @@ static void all_are_refused(const char *name, uint64_t len, unsigned n)
 	stop();
 }
 
-static void without_a_flip_the_tree_is_right(void **state ATTR_UNUSED)
+static void without_a_flip_the_tree_is_right(void **)
 {
 	make_copy();
 	assert_int_equal(start(), 0);
@@ -283,13 +283,13 @@ static void without_a_flip_the_tree_is_right(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void a_flip_in_a_closed_segment_is_refused(void **state ATTR_UNUSED)
+static void a_flip_in_a_closed_segment_is_refused(void **)
 {
 	all_are_refused(newest("0", ""), 0, flips(500));
 }
 
 /* libraft would cut the log off there. */
-static void a_flip_in_an_open_segment_is_refused(void **state ATTR_UNUSED)
+static void a_flip_in_an_open_segment_is_refused(void **)
 {
 	const char *name = "open-1";
 
@@ -297,7 +297,7 @@ static void a_flip_in_an_open_segment_is_refused(void **state ATTR_UNUSED)
 	all_are_refused(name, used_length(name), flips(500));
 }
 
-static void a_flip_in_the_checkpoint_is_refused(void **state ATTR_UNUSED)
+static void a_flip_in_the_checkpoint_is_refused(void **)
 {
 	const char *marker = newest("snapshot-", ".meta");
 	unsigned long long term, index;
@@ -311,13 +311,13 @@ static void a_flip_in_the_checkpoint_is_refused(void **state ATTR_UNUSED)
 }
 
 /* libraft would take the one before, and entries that do not belong to it. */
-static void a_flip_in_the_snapshot_is_refused(void **state ATTR_UNUSED)
+static void a_flip_in_the_snapshot_is_refused(void **)
 {
 	all_are_refused(newest("snapshot-", ""), 0, flips(100));
 	all_are_refused(newest("snapshot-", ".meta"), 0, flips(100));
 }
 
-static void a_flip_in_the_members_files_is_refused(void **state ATTR_UNUSED)
+static void a_flip_in_the_members_files_is_refused(void **)
 {
 	all_are_refused("member", 0, flips(50));
 	all_are_refused("metadata1", 0, flips(50));
@@ -325,7 +325,7 @@ static void a_flip_in_the_members_files_is_refused(void **state ATTR_UNUSED)
 
 /* Behind the last entry, and in what is kept for safety only: seen or not, the
  * tree is right. */
-static void a_flip_where_nothing_is_does_no_harm(void **state ATTR_UNUSED)
+static void a_flip_where_nothing_is_does_no_harm(void **)
 {
 	unsigned i, seen = 0, n = flips(100);
 
@@ -359,7 +359,7 @@ static void is_refused_cut_short(const char *name)
 	free(good);
 }
 
-static void what_is_cut_short_is_refused(void **state ATTR_UNUSED)
+static void what_is_cut_short_is_refused(void **)
 {
 	const char *marker = newest("snapshot-", ".meta");
 	unsigned long long term, index;
@@ -379,7 +379,7 @@ static void what_is_cut_short_is_refused(void **state ATTR_UNUSED)
 }
 
 /* So a segment ends that was filled but for eight bytes: libraft aborts. */
-static void an_end_without_room_for_a_header_is_mended(void **state ATTR_UNUSED)
+static void an_end_without_room_for_a_header_is_mended(void **)
 {
 	char *path;
 
@@ -473,7 +473,7 @@ static void lose_sectors(size_t begin, size_t end)
 }
 
 /* A batch of 520 bytes begins at each place in a sector once. */
-static void a_last_write_that_lost_sectors_is_dropped(void **state ATTR_UNUSED)
+static void a_last_write_that_lost_sectors_is_dropped(void **)
 {
 	size_t at = 8, end, crossing = 0, i;
 
@@ -491,8 +491,7 @@ static void a_last_write_that_lost_sectors_is_dropped(void **state ATTR_UNUSED)
 }
 
 /* That would look as if its sectors were lost. */
-static void a_flip_in_the_number_of_the_last_entries_is_refused(
-	void **state ATTR_UNUSED)
+static void a_flip_in_the_number_of_the_last_entries_is_refused(void **)
 {
 	size_t at = 8, end;
 	unsigned bit;

@@ -28,7 +28,7 @@ static void has_key(size_t i, const char *key)
 	assert_memory_equal(e.keys[i].ptr, key, strlen(key));
 }
 
-static void all_keys_are_returned(void **state ATTR_UNUSED)
+static void all_keys_are_returned(void **)
 {
 	assert_int_equal(
 		read_text("{\"Records\":[" RECORD(
@@ -43,7 +43,7 @@ static void all_keys_are_returned(void **state ATTR_UNUSED)
 }
 
 /* An event does not show whether its sender URL-encodes keys. */
-static void an_encoded_key_yields_both_forms(void **state ATTR_UNUSED)
+static void an_encoded_key_yields_both_forms(void **)
 {
 	assert_int_equal(read_text("{\"Records\":[" RECORD(
 				 "\"b\"", "\"a+b%2Fc%C3%A4%zz%2\"") "]}"),
@@ -54,7 +54,7 @@ static void an_encoded_key_yields_both_forms(void **state ATTR_UNUSED)
 	s3_event_close(&e);
 }
 
-static void a_malformed_event_is_rejected(void **state ATTR_UNUSED)
+static void a_malformed_event_is_rejected(void **)
 {
 	static const char *const texts[] = {
 		"",
@@ -80,7 +80,7 @@ static void a_malformed_event_is_rejected(void **state ATTR_UNUSED)
 	}
 }
 
-static void too_many_records_are_rejected(void **state ATTR_UNUSED)
+static void too_many_records_are_rejected(void **)
 {
 	char *text = mem_alloc(200 * 600), *to = text;
 	int i;

@@ -31,7 +31,7 @@ static void replay(const char *path)
 }
 
 /* Leaves a file from a master that stopped after two records. */
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	const char *tmp = getenv("TMPDIR");
 
@@ -49,7 +49,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	unlink(f.path);
 	free(f.path);
@@ -59,7 +59,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void the_table_returns_at_its_position(void **state ATTR_UNUSED)
+static void the_table_returns_at_its_position(void **)
 {
 	saved_times_read(&f.saved, f.path);
 	replay("/a");
@@ -71,7 +71,7 @@ static void the_table_returns_at_its_position(void **state ATTR_UNUSED)
 				 FIRST_TIME + id);
 }
 
-static void a_later_checkpoint_outdates_the_file(void **state ATTR_UNUSED)
+static void a_later_checkpoint_outdates_the_file(void **)
 {
 	replay("/a");
 	replay("/b");
@@ -80,7 +80,7 @@ static void a_later_checkpoint_outdates_the_file(void **state ATTR_UNUSED)
 	assert_int_equal(f.times.by_id.used + f.saved.by_id.used, 0);
 }
 
-static void a_damaged_file_is_ignored(void **state ATTR_UNUSED)
+static void a_damaged_file_is_ignored(void **)
 {
 	const int fd = open(f.path, O_RDWR | O_CLOEXEC);
 	const off_t size = lseek(fd, 0, SEEK_END);
@@ -100,7 +100,7 @@ static void a_damaged_file_is_ignored(void **state ATTR_UNUSED)
 	close(fd);
 }
 
-static void an_empty_table_leaves_no_file(void **state ATTR_UNUSED)
+static void an_empty_table_leaves_no_file(void **)
 {
 	saved_times_write(f.path, f.tree.ns, &f.times);
 	assert_int_equal(access(f.path, F_OK), -1);

@@ -108,26 +108,26 @@ static void remove_before_later_objects(bool fails_over)
 	namespace_check(names());
 }
 
-static void a_removal_leaves_later_objects(void **state ATTR_UNUSED)
+static void a_removal_leaves_later_objects(void **)
 {
 	known_tree();
 	remove_before_later_objects(false);
 }
 
-static void an_unlisted_tree_is_listed_at_the_call(void **state ATTR_UNUSED)
+static void an_unlisted_tree_is_listed_at_the_call(void **)
 {
 	old_tree();
 	remove_before_later_objects(false);
 }
 
-static void the_versions_survive_a_failover(void **state ATTR_UNUSED)
+static void the_versions_survive_a_failover(void **)
 {
 	old_tree();
 	assert_int_equal(list("/m/d"), 0);
 	remove_before_later_objects(true);
 }
 
-static void a_listing_overrules_no_known_version(void **state ATTR_UNUSED)
+static void a_listing_overrules_no_known_version(void **)
 {
 	old_tree();
 	assert_int_equal(stat_path("/m/d/sub/three", false), 0);
@@ -138,7 +138,7 @@ static void a_listing_overrules_no_known_version(void **state ATTR_UNUSED)
 	assert_int_equal(count_files(), 1);
 }
 
-static void a_large_removal_stays_in_batches(void **state ATTR_UNUSED)
+static void a_large_removal_stays_in_batches(void **)
 {
 	char path[32];
 	uint64_t stats;
@@ -157,7 +157,7 @@ static void a_large_removal_stays_in_batches(void **state ATTR_UNUSED)
 	assert_undisturbed();
 }
 
-static void a_removal_knows_our_pending_changes(void **state ATTR_UNUSED)
+static void a_removal_knows_our_pending_changes(void **)
 {
 	old_tree();
 	write_file("outside", 1, 20, BOTH);
@@ -223,7 +223,7 @@ static void a_spared_name_keeps_a_later_object(void **state)
 
 /* ---- renames ---- */
 
-static void a_rename_replaces_no_later_object(void **state ATTR_UNUSED)
+static void a_rename_replaces_no_later_object(void **)
 {
 	known_tree();
 	workers_down();
@@ -240,7 +240,7 @@ static void a_rename_replaces_no_later_object(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void a_rename_leaves_later_names(void **state ATTR_UNUSED)
+static void a_rename_leaves_later_names(void **)
 {
 	fake_ufs_set_recursive(f.bucket);
 	old_tree();
@@ -260,7 +260,7 @@ static void a_rename_leaves_later_names(void **state ATTR_UNUSED)
 	assert_undisturbed();
 }
 
-static void a_rename_takes_our_pending_changes(void **state ATTR_UNUSED)
+static void a_rename_takes_our_pending_changes(void **)
 {
 	fake_ufs_set_recursive(f.bucket);
 	old_tree();
@@ -277,7 +277,7 @@ static void a_rename_takes_our_pending_changes(void **state ATTR_UNUSED)
 	assert_undisturbed();
 }
 
-static void equal_bytes_at_the_target_are_no_conflict(void **state ATTR_UNUSED)
+static void equal_bytes_at_the_target_are_no_conflict(void **)
 {
 	known_tree();
 	fake_ufs_put(f.bucket, "d/empty", 0);
@@ -298,7 +298,7 @@ static void change_source(void *done, const char *path)
 	theirs("d/one");
 }
 
-static void a_rename_deletes_only_what_it_copied(void **state ATTR_UNUSED)
+static void a_rename_deletes_only_what_it_copied(void **)
 {
 	static bool done;
 
@@ -311,7 +311,7 @@ static void a_rename_deletes_only_what_it_copied(void **state ATTR_UNUSED)
 	assert_int_equal(count_files(), 4);
 }
 
-static void a_rename_recognizes_its_copies(void **state ATTR_UNUSED)
+static void a_rename_recognizes_its_copies(void **)
 {
 	known_tree();
 	fake_ufs_lose(f.bucket, 4);
@@ -341,7 +341,7 @@ static void vanish(const char *from, const char *const *gone, const char *said)
 static const char *const one[] = { "d/one", NULL };
 static const char *const all[] = { "d/one", "d/two", "d/sub/three", NULL };
 
-static void a_vanished_file_is_reported(void **state ATTR_UNUSED)
+static void a_vanished_file_is_reported(void **)
 {
 	known_tree();
 	vanish("d/one", one, "/m/e: ");
@@ -352,27 +352,27 @@ static void a_vanished_file_is_reported(void **state ATTR_UNUSED)
 	assert_undisturbed();
 }
 
-static void a_vanished_part_is_reported(void **state ATTR_UNUSED)
+static void a_vanished_part_is_reported(void **)
 {
 	known_tree();
 	vanish("d", one, "/m/e/one: ");
 	assert_int_equal(count_files(), 2);
 }
 
-static void a_vanished_directory_is_reported(void **state ATTR_UNUSED)
+static void a_vanished_directory_is_reported(void **)
 {
 	known_tree();
 	vanish("d", all, "/m/e/");
 }
 
-static void an_unlisted_directory_can_vanish_too(void **state ATTR_UNUSED)
+static void an_unlisted_directory_can_vanish_too(void **)
 {
 	old_tree();
 	vanish("d", all, "/m/e");
 }
 
 /* This storage takes no markers, so nothing arrives at the target. */
-static void an_empty_directory_has_not_vanished(void **state ATTR_UNUSED)
+static void an_empty_directory_has_not_vanished(void **)
 {
 	fake_ufs_put(f.bucket, "d/sub/", 0);
 	assert_int_equal(list("/m"), 0);

@@ -42,7 +42,7 @@ static bool told(const char *what)
 	return strstr(f.text, what) != NULL;
 }
 
-static void a_check_tells_what_is_otherwise(void **state ATTR_UNUSED)
+static void a_check_tells_what_is_otherwise(void **)
 {
 	fake_ufs_put(f.bucket, "d/same", 1);
 	fake_ufs_put(f.bucket, "d/other", 2);
@@ -76,7 +76,7 @@ static void a_check_tells_what_is_otherwise(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 0);
 }
 
-static void a_check_compares_only_what_is_known(void **state ATTR_UNUSED)
+static void a_check_compares_only_what_is_known(void **)
 {
 	fake_ufs_put(f.bucket, "d/a", 1);
 	fake_ufs_put(f.bucket, "d/b", 2);
@@ -95,7 +95,7 @@ static void a_check_compares_only_what_is_known(void **state ATTR_UNUSED)
 	assert_int_equal(check("/m/data/d"), -EHOSTUNREACH);
 }
 
-static void a_check_passes_over_mounts_below(void **state ATTR_UNUSED)
+static void a_check_passes_over_mounts_below(void **)
 {
 	struct fake_ufs *other = fake_ufs_new("fake://other", 1);
 
@@ -118,8 +118,7 @@ static void a_check_passes_over_mounts_below(void **state ATTR_UNUSED)
 	fake_ufs_free(other);
 }
 
-static void a_check_of_many_names_the_first_and_counts_the_rest(
-	void **state ATTR_UNUSED)
+static void a_check_of_many_names_the_first_and_counts_the_rest(void **)
 {
 	char path[32];
 	int i;

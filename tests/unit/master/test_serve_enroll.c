@@ -27,7 +27,7 @@ static struct actor *enrolling(enum principal_role role)
 	return a;
 }
 
-static void only_workers_get_the_ticket_keys(void **state ATTR_UNUSED)
+static void only_workers_get_the_ticket_keys(void **)
 {
 	struct master *m = f.master.master;
 	struct actor *client = enrolling(PRINCIPAL_CLIENT);
@@ -56,8 +56,7 @@ static uint64_t records_applied(void)
 	return totals.applied;
 }
 
-static void a_host_joins_once_and_renews_without_a_record(
-	void **state ATTR_UNUSED)
+static void a_host_joins_once_and_renews_without_a_record(void **)
 {
 	struct actor *host = enrolling(PRINCIPAL_CLIENT);
 	uint64_t before;
@@ -84,7 +83,7 @@ static void a_host_joins_once_and_renews_without_a_record(
 }
 
 /* As after the restore of a backup that is older than the token. */
-static void a_token_that_cannot_be_revoked_is_refused(void **state ATTR_UNUSED)
+static void a_token_that_cannot_be_revoked_is_refused(void **)
 {
 	struct actor *host = scoped("/m", NULL);
 

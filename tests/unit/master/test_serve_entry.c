@@ -56,8 +56,7 @@ static int move(const char *from, const char *to)
 	return await();
 }
 
-static void on_remove(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_remove(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -98,7 +97,7 @@ static int set_mode(const char *path, uint32_t mode)
 	return await();
 }
 
-static void an_entry_is_made_moved_changed_and_removed(void **state ATTR_UNUSED)
+static void an_entry_is_made_moved_changed_and_removed(void **)
 {
 	uint64_t id;
 
@@ -122,7 +121,7 @@ static void an_entry_is_made_moved_changed_and_removed(void **state ATTR_UNUSED)
 	assert_int_equal(getattr(id), -ESTALE);
 }
 
-static void a_read_only_mount_rejects_changes(void **state ATTR_UNUSED)
+static void a_read_only_mount_rejects_changes(void **)
 {
 	fake_ufs_put(f.bucket, "x", 1);
 	assert_int_equal(mount("/m"), 0);
@@ -134,7 +133,7 @@ static void a_read_only_mount_rejects_changes(void **state ATTR_UNUSED)
 	assert_int_equal(take("/", REMOVE_ALL), -EBUSY);
 }
 
-static void entries_outlive_a_crash(void **state ATTR_UNUSED)
+static void entries_outlive_a_crash(void **)
 {
 	assert_int_equal(create("/d", S_IFDIR | 0755), 0);
 	assert_int_equal(create("/d/f", S_IFREG | 0644), 0);
@@ -154,7 +153,7 @@ static uint64_t n_inodes(void)
 	return totals.inodes;
 }
 
-static void a_large_tree_is_freed_after_the_reply(void **state ATTR_UNUSED)
+static void a_large_tree_is_freed_after_the_reply(void **)
 {
 	const struct unmount_request req = { { 9, 1000000 }, str("/m"), false };
 

@@ -37,7 +37,7 @@ static size_t n_known(const char *path)
 	return await() ? 0 : f.n;
 }
 
-static void an_event_revalidates_its_key(void **state ATTR_UNUSED)
+static void an_event_revalidates_its_key(void **)
 {
 	uint64_t id;
 
@@ -61,7 +61,7 @@ static void an_event_revalidates_its_key(void **state ATTR_UNUSED)
 	assert_int_equal(n_known("/data/a"), 2);
 }
 
-static void an_event_for_an_uncached_path_is_ignored(void **state ATTR_UNUSED)
+static void an_event_for_an_uncached_path_is_ignored(void **)
 {
 	uint64_t stats;
 
@@ -80,7 +80,7 @@ static void an_event_for_an_uncached_path_is_ignored(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats + 2); /* by stat_path() */
 }
 
-static void an_event_clears_a_negative_entry(void **state ATTR_UNUSED)
+static void an_event_clears_a_negative_entry(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount("/data"), 0);
@@ -91,7 +91,7 @@ static void an_event_clears_a_negative_entry(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/a/y", false), 0);
 }
 
-static void directories_come_and_go_with_their_files(void **state ATTR_UNUSED)
+static void directories_come_and_go_with_their_files(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount("/data"), 0);
@@ -115,8 +115,7 @@ static void directories_come_and_go_with_their_files(void **state ATTR_UNUSED)
 	assert_int_equal(n_known("/data"), 1);
 }
 
-static void keys_outside_the_mounted_prefix_are_ignored(
-	void **state ATTR_UNUSED)
+static void keys_outside_the_mounted_prefix_are_ignored(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount("/data"), 0);
@@ -130,7 +129,7 @@ static void keys_outside_the_mounted_prefix_are_ignored(
 	assert_int_equal(f.n, 1);
 }
 
-static void an_unreachable_storage_is_an_error(void **state ATTR_UNUSED)
+static void an_unreachable_storage_is_an_error(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount("/data"), 0);

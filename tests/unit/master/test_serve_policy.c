@@ -79,7 +79,7 @@ static int free_path(const char *path, bool force)
 	return await();
 }
 
-static void a_holder_is_notified_of_a_change(void **state ATTR_UNUSED)
+static void a_holder_is_notified_of_a_change(void **)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 	uint64_t other = stat_path("/data/1/1/f", false);
@@ -99,7 +99,7 @@ static void a_holder_is_notified_of_a_change(void **state ATTR_UNUSED)
 	assert_false(knows_pin(0, file));
 }
 
-static void a_later_holder_is_notified_too(void **state ATTR_UNUSED)
+static void a_later_holder_is_notified_too(void **)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -128,7 +128,7 @@ static void register_life(int n, uint64_t life, uint64_t policy_version)
 	assert_int_equal(await(), 0);
 }
 
-static void a_returning_worker_gets_all_its_policies(void **state ATTR_UNUSED)
+static void a_returning_worker_gets_all_its_policies(void **)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 	const struct heartbeat_request req = {
@@ -192,7 +192,7 @@ static void restart_master(void)
 	sim_run(f.loop, 2000);
 }
 
-static void current_policies_are_not_sent_again(void **state ATTR_UNUSED)
+static void current_policies_are_not_sent_again(void **)
 {
 	const uint64_t file = stat_path("/data/0/0/f", false);
 	uint64_t before;
@@ -248,7 +248,7 @@ static void move(const char *from, const char *to)
 	assert_int_equal(await(), 0);
 }
 
-static void a_rename_is_notified_after_a_failover(void **state ATTR_UNUSED)
+static void a_rename_is_notified_after_a_failover(void **)
 {
 	const uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -271,7 +271,7 @@ static void a_rename_is_notified_after_a_failover(void **state ATTR_UNUSED)
 	assert_int_not_equal(f.workers[0].others, 0);
 }
 
-static void pinned_data_is_freed_only_by_force(void **state ATTR_UNUSED)
+static void pinned_data_is_freed_only_by_force(void **)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -314,7 +314,7 @@ static void pin_most_of_the_cache(void)
 	pin_whole("/data/large");
 }
 
-static void a_pin_that_does_not_fit_keeps_a_part(void **state ATTR_UNUSED)
+static void a_pin_that_does_not_fit_keeps_a_part(void **)
 {
 	pin_most_of_the_cache();
 	assert_int_equal(pin_part("/data/more"), GIB / 2);
@@ -337,15 +337,14 @@ static void a_pin_that_does_not_fit_keeps_a_part(void **state ATTR_UNUSED)
 	assert_int_equal(last.n_exceptions, 1);
 }
 
-static void on_pinned_beside(struct rpc_pending *p ATTR_UNUSED, int code,
-			     const void *reply)
+static void on_pinned_beside(struct rpc_pending *, int code, const void *reply)
 {
 	assert_int_equal(code, 0);
 	last = *(const struct set_rule_reply *)reply;
 }
 
 /* The nodes of a job may all set the same pin at once. */
-static void a_pin_is_measured_across_a_change(void **state ATTR_UNUSED)
+static void a_pin_is_measured_across_a_change(void **)
 {
 	const struct set_rule_request req = { .origin = { 10, 1 },
 					      .path = bytes("/data/more"),
@@ -368,7 +367,7 @@ static void a_pin_is_measured_across_a_change(void **state ATTR_UNUSED)
 	assert_int_equal(last.needs, 2 * GIB);
 }
 
-static void a_partial_pin_needs_the_new_format(void **state ATTR_UNUSED)
+static void a_partial_pin_needs_the_new_format(void **)
 {
 	pin_most_of_the_cache();
 	assert_int_equal(pin("/data/more", true), -ENOSPC);
@@ -377,7 +376,7 @@ static void a_partial_pin_needs_the_new_format(void **state ATTR_UNUSED)
 			 "the workers have 2.00GB; to pin a part, finalize"));
 }
 
-static void a_ttl_ends_within_a_minute(void **state ATTR_UNUSED)
+static void a_ttl_ends_within_a_minute(void **)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 	uint64_t kept = stat_path("/data/0/3/f", false);
@@ -401,8 +400,7 @@ static void a_ttl_ends_within_a_minute(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/0/0/f", false), file);
 }
 
-static void a_ttl_that_ended_without_masters_is_ended_by_the_next(
-	void **state ATTR_UNUSED)
+static void a_ttl_that_ended_without_masters_is_ended_by_the_next(void **)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -421,8 +419,7 @@ static void a_ttl_that_ended_without_masters_is_ended_by_the_next(
 	assert_int_equal(f.workers[0].drops, 1);
 }
 
-static void contradictions_are_refused_with_the_numbers(
-	void **state ATTR_UNUSED)
+static void contradictions_are_refused_with_the_numbers(void **)
 {
 	assert_int_equal(say("/data", GIVEN_MAX, (struct rules){ .max = 2 }, 0),
 			 0);
@@ -461,7 +458,7 @@ static void come_back_with(uint64_t file)
 	sim_run(f.loop, 50);
 }
 
-static void a_restarted_worker_is_notified_at_once(void **state ATTR_UNUSED)
+static void a_restarted_worker_is_notified_at_once(void **)
 {
 	const uint64_t file = pinned_file();
 
@@ -473,7 +470,7 @@ static void a_restarted_worker_is_notified_at_once(void **state ATTR_UNUSED)
 	assert_false(knows_pin(0, file));
 }
 
-static void notifications_survive_hours_and_elections(void **state ATTR_UNUSED)
+static void notifications_survive_hours_and_elections(void **)
 {
 	const uint64_t file = pinned_file();
 
@@ -487,7 +484,7 @@ static void notifications_survive_hours_and_elections(void **state ATTR_UNUSED)
 	assert_false(knows_pin(0, file));
 }
 
-static void a_worker_without_the_files_is_notified(void **state ATTR_UNUSED)
+static void a_worker_without_the_files_is_notified(void **)
 {
 	worker_register(0);
 	sim_run(f.loop, 100);
@@ -499,7 +496,7 @@ static void a_worker_without_the_files_is_notified(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].others, 1);
 }
 
-static void a_ttl_ends_for_a_worker_that_was_away(void **state ATTR_UNUSED)
+static void a_ttl_ends_for_a_worker_that_was_away(void **)
 {
 	const uint64_t files[] = { stat_path("/data/0/0/f", false),
 				   stat_path("/data/0/3/f", false),
@@ -519,7 +516,7 @@ static void a_ttl_ends_for_a_worker_that_was_away(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].drops, 0);
 }
 
-static void restarts_do_not_postpone_a_ttl_forever(void **state ATTR_UNUSED)
+static void restarts_do_not_postpone_a_ttl_forever(void **)
 {
 	const uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -551,13 +548,13 @@ static void pin_files_and_grow_one(unsigned files)
 	stat_path("/data/grows/0", true);
 }
 
-static void small_pins_are_always_measured(void **state ATTR_UNUSED)
+static void small_pins_are_always_measured(void **)
 {
 	pin_files_and_grow_one(1);
 	assert_int_equal(pin_part("/data/0"), 0);
 }
 
-static void a_pin_that_clearly_fits_walks_no_large_one(void **state ATTR_UNUSED)
+static void a_pin_that_clearly_fits_walks_no_large_one(void **)
 {
 	pin_files_and_grow_one(10001);
 	pin_whole("/data/0");

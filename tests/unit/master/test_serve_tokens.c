@@ -23,8 +23,7 @@ static struct namespace *tree(void)
 	return master_namespace(f.master.master);
 }
 
-static void on_any(struct rpc_pending *p, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -104,7 +103,7 @@ static void poll_trust(struct poller *p)
 	sim_run(f.loop, 500);
 }
 
-static void bad_requests_are_refused(void **state ATTR_UNUSED)
+static void bad_requests_are_refused(void **)
 {
 	assert_int_equal(create(2, "a"), -EINVAL);
 	assert_int_equal(revoke_token(5), -ENOENT);
@@ -112,7 +111,7 @@ static void bad_requests_are_refused(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.text, "upgrade"));
 }
 
-static void tls_is_required_whatever_is_stored(void **state ATTR_UNUSED)
+static void tls_is_required_whatever_is_stored(void **)
 {
 	struct poller p = { 0 };
 
@@ -124,14 +123,14 @@ static void tls_is_required_whatever_is_stored(void **state ATTR_UNUSED)
 	assert_true(namespace_requires_tls(tree()));
 }
 
-static void a_restricted_token_stores_the_policy(void **state ATTR_UNUSED)
+static void a_restricted_token_stores_the_policy(void **)
 {
 	assert_false(namespace_requires_tls(tree()));
 	assert_int_equal(create(1, "/a"), 0);
 	assert_true(namespace_requires_tls(tree()));
 }
 
-static void a_retry_gets_the_same_token(void **state ATTR_UNUSED)
+static void a_retry_gets_the_same_token(void **)
 {
 	uint8_t psk[SECRET_KEY_LEN], found[SECRET_KEY_LEN];
 	char first[sizeof(f.text)], name[CREDENTIAL_PSK_NAME_MAX];
@@ -158,14 +157,12 @@ static void a_retry_gets_the_same_token(void **state ATTR_UNUSED)
 	msgpack_zone_free(zone);
 }
 
-static void on_joined(struct journal_req *req ATTR_UNUSED,
-		      const struct namespace_result *res)
+static void on_joined(struct journal_req *, const struct namespace_result *res)
 {
 	assert_int_equal(res->code, 0);
 }
 
-static void a_revocation_wakes_pollers_and_a_join_does_not(
-	void **state ATTR_UNUSED)
+static void a_revocation_wakes_pollers_and_a_join_does_not(void **)
 {
 	struct journal_record join = { .type = JOURNAL_enroll };
 	struct poller p = { 0 };
@@ -190,7 +187,7 @@ static void a_revocation_wakes_pollers_and_a_join_does_not(
 	assert_true(p.answered && p.code == 0 && p.n_revoked == 0);
 }
 
-static void a_poll_ends_with_the_master(void **state ATTR_UNUSED)
+static void a_poll_ends_with_the_master(void **)
 {
 	struct poller p = { 0 };
 
@@ -214,7 +211,7 @@ static void on_page(struct rpc_pending *p, int code, const void *reply)
 		f.id = r->subjects.at[f.n - 1].id;
 }
 
-static void large_tokens_are_listed_in_pages(void **state ATTR_UNUSED)
+static void large_tokens_are_listed_in_pages(void **)
 {
 	char path[TOKEN_PATHS_BYTES + 1] = "";
 	struct subjects_request req = { 0 };

@@ -8,8 +8,7 @@
 
 #include "runtime/secrets/secret.h"
 
-static void on_any(struct rpc_pending *p, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -59,7 +58,7 @@ static size_t count_users(uint64_t known)
 	return f.n;
 }
 
-static void all_users_fit_into_one_answer(void **state ATTR_UNUSED)
+static void all_users_fit_into_one_answer(void **)
 {
 	for (unsigned i = 0; i < USERS_MAX; i++)
 		assert_int_equal(add_user(i, key), 0);
@@ -68,7 +67,7 @@ static void all_users_fit_into_one_answer(void **state ATTR_UNUSED)
 	assert_int_equal(count_users(0), USERS_MAX);
 }
 
-static void users_are_sent_only_after_a_change(void **state ATTR_UNUSED)
+static void users_are_sent_only_after_a_change(void **)
 {
 	assert_int_equal(add_user(1, key), 0);
 	assert_int_equal(count_users(0), 1);
@@ -77,7 +76,7 @@ static void users_are_sent_only_after_a_change(void **state ATTR_UNUSED)
 	assert_int_equal(count_users(f.id), 2);
 }
 
-static void adding_a_user_is_idempotent(void **state ATTR_UNUSED)
+static void adding_a_user_is_idempotent(void **)
 {
 	assert_int_equal(add_user(1, key), 0);
 	f.sequence--;
@@ -85,7 +84,7 @@ static void adding_a_user_is_idempotent(void **state ATTR_UNUSED)
 	assert_int_equal(add_user(1, key), -EEXIST);
 }
 
-static void an_undecryptable_secret_is_rejected(void **state ATTR_UNUSED)
+static void an_undecryptable_secret_is_rejected(void **)
 {
 	const uint8_t other[SECRET_KEY_LEN] = "of another cluster";
 

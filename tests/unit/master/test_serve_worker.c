@@ -29,7 +29,7 @@ static uint64_t live_workers(void)
 	return f.n_live;
 }
 
-static void a_worker_keeps_its_id_over_restarts(void **state ATTR_UNUSED)
+static void a_worker_keeps_its_id_over_restarts(void **)
 {
 	uint32_t first;
 
@@ -49,14 +49,13 @@ static void a_worker_keeps_its_id_over_restarts(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].id, first);
 }
 
-static void only_workers_with_the_key_may_register(void **state ATTR_UNUSED)
+static void only_workers_with_the_key_may_register(void **)
 {
 	assert_int_equal(register_as(f.client, "x:1", 5), -EACCES);
 	assert_int_equal(live_workers(), 0);
 }
 
-static void a_silent_worker_is_dead_and_the_epoch_grows(
-	void **state ATTR_UNUSED)
+static void a_silent_worker_is_dead_and_the_epoch_grows(void **)
 {
 	uint64_t epoch;
 	int i;
@@ -76,8 +75,7 @@ static void a_silent_worker_is_dead_and_the_epoch_grows(
 }
 
 /* Beside other calls, which are counted. */
-static void on_set(struct rpc_pending *p ATTR_UNUSED, int code,
-		   const void *reply)
+static void on_set(struct rpc_pending *, int code, const void *reply)
 {
 	const struct workers_reply *r = reply;
 
@@ -85,8 +83,7 @@ static void on_set(struct rpc_pending *p ATTR_UNUSED, int code,
 	f.n_live = r->workers.n;
 }
 
-static void after_a_restart_nobody_gets_a_part_of_the_set(
-	void **state ATTR_UNUSED)
+static void after_a_restart_nobody_gets_a_part_of_the_set(void **)
 {
 	const struct workers_request req = { 0 };
 	struct rpc_pending p = { .fd = -1 };
@@ -108,8 +105,7 @@ static void after_a_restart_nobody_gets_a_part_of_the_set(
 	assert_int_equal(live_workers(), 2);
 }
 
-static void after_a_restart_a_lost_worker_is_not_waited_for_long(
-	void **state ATTR_UNUSED)
+static void after_a_restart_a_lost_worker_is_not_waited_for_long(void **)
 {
 	const struct workers_request req = { 0 };
 	struct rpc_pending p = { .fd = -1 };
@@ -127,8 +123,7 @@ static void after_a_restart_a_lost_worker_is_not_waited_for_long(
 	assert_int_equal(f.n_live, 1);
 }
 
-static void who_waits_when_a_master_stops_gets_no_part_of_the_set(
-	void **state ATTR_UNUSED)
+static void who_waits_when_a_master_stops_gets_no_part_of_the_set(void **)
 {
 	const struct workers_request req = { 0 };
 	struct rpc_pending p = { .fd = -1 };
@@ -149,7 +144,7 @@ static void who_waits_when_a_master_stops_gets_no_part_of_the_set(
 	sim_master_start(&f.master);
 }
 
-static void holders_are_what_workers_report(void **state ATTR_UNUSED)
+static void holders_are_what_workers_report(void **)
 {
 	uint64_t id = stat_path("/data/0/0/f", false);
 
@@ -165,7 +160,7 @@ static void holders_are_what_workers_report(void **state ATTR_UNUSED)
 	assert_int_equal(f.files, 1);
 }
 
-static void a_version_that_is_no_more_is_dropped(void **state ATTR_UNUSED)
+static void a_version_that_is_no_more_is_dropped(void **)
 {
 	uint64_t id = stat_path("/data/0/0/f", false);
 

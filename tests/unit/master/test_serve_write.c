@@ -108,8 +108,7 @@ static int take_version(const char *path, uint64_t id)
 	return await();
 }
 
-static void the_removal_of_one_version_spares_a_later_one(
-	void **state ATTR_UNUSED)
+static void the_removal_of_one_version_spares_a_later_one(void **)
 {
 	uint64_t first, second;
 
@@ -125,7 +124,7 @@ static void the_removal_of_one_version_spares_a_later_one(
 	assert_int_equal(stat_path("/m/f", false), -ENOENT);
 }
 
-static void a_name_in_the_storage_is_not_created_again(void **state ATTR_UNUSED)
+static void a_name_in_the_storage_is_not_created_again(void **)
 {
 	assert_int_equal(mount_writable(NULL), 0);
 	fake_ufs_put(f.bucket, "a/b/x", 1);
@@ -138,7 +137,7 @@ static void a_name_in_the_storage_is_not_created_again(void **state ATTR_UNUSED)
 	assert_int_equal(move("/m/d", "/m/fuller"), -ENOTEMPTY);
 }
 
-static void a_new_directory_needs_no_storage_request(void **state ATTR_UNUSED)
+static void a_new_directory_needs_no_storage_request(void **)
 {
 	uint64_t asked;
 
@@ -154,8 +153,7 @@ static void a_new_directory_needs_no_storage_request(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats() + n_lists(), asked);
 }
 
-static void a_directory_that_only_the_journal_has_is_listed_and_removed(
-	void **state ATTR_UNUSED)
+static void a_directory_that_only_the_journal_has_is_listed_and_removed(void **)
 {
 	fake_ufs_put(f.bucket, "d/x", 1);
 	fake_ufs_put(f.bucket, "e/x", 1);
@@ -169,8 +167,7 @@ static void a_directory_that_only_the_journal_has_is_listed_and_removed(
 	assert_int_equal(take("/m/e", REMOVE_DIRECTORY), 0);
 }
 
-static void a_cache_only_removal_leaves_no_negative_entry(
-	void **state ATTR_UNUSED)
+static void a_cache_only_removal_leaves_no_negative_entry(void **)
 {
 	assert_int_equal(mount_writable(NULL), 0);
 	assert_int_equal(stat_path("/m/x", true), -ENOENT);
@@ -184,7 +181,7 @@ static void a_cache_only_removal_leaves_no_negative_entry(
 	assert_int_equal(create("/m/x", S_IFREG), -EEXIST);
 }
 
-static void a_removed_file_is_not_found_again(void **state ATTR_UNUSED)
+static void a_removed_file_is_not_found_again(void **)
 {
 	fake_ufs_put(f.bucket, "x", 1);
 	assert_int_equal(mount_writable(NULL), 0);
@@ -201,8 +198,7 @@ static int plan_write(uint64_t ino)
 	return await();
 }
 
-static void a_file_replaced_in_the_storage_is_not_removed(
-	void **state ATTR_UNUSED)
+static void a_file_replaced_in_the_storage_is_not_removed(void **)
 {
 	uint64_t ino;
 
@@ -219,7 +215,7 @@ static void a_file_replaced_in_the_storage_is_not_removed(
 	assert_int_equal(plan_write(ino), -ESTALE);
 }
 
-static void a_moved_directory_is_not_shown_in_part(void **state ATTR_UNUSED)
+static void a_moved_directory_is_not_shown_in_part(void **)
 {
 	fake_ufs_put(f.bucket, "a/known", 1);
 	fake_ufs_put(f.bucket, "a/unknown", 1);
@@ -232,7 +228,7 @@ static void a_moved_directory_is_not_shown_in_part(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void a_written_directory_looks_up_only_misses(void **state ATTR_UNUSED)
+static void a_written_directory_looks_up_only_misses(void **)
 {
 	char path[16];
 	uint64_t asked;
@@ -255,8 +251,7 @@ static void a_written_directory_looks_up_only_misses(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/m/foreign", false), 0);
 }
 
-static void an_old_listing_does_not_let_a_foreign_file_be_overwritten(
-	void **state ATTR_UNUSED)
+static void an_old_listing_does_not_let_a_foreign_file_be_overwritten(void **)
 {
 	char path[16];
 	uint64_t asked;
@@ -276,7 +271,7 @@ static void an_old_listing_does_not_let_a_foreign_file_be_overwritten(
 	assert_true(n_stats() - asked < 20);
 }
 
-static void writing_continues_during_a_storage_outage(void **state ATTR_UNUSED)
+static void writing_continues_during_a_storage_outage(void **)
 {
 	uint64_t asked;
 
@@ -295,7 +290,7 @@ static void writing_continues_during_a_storage_outage(void **state ATTR_UNUSED)
 	assert_int_equal(create("/m/unlisted/y", S_IFREG), 0);
 }
 
-static void the_most_specific_write_type_wins(void **state ATTR_UNUSED)
+static void the_most_specific_write_type_wins(void **)
 {
 	assert_int_equal(mount_writable("sometimes"), -EINVAL);
 	assert_int_equal(mount_writable(NULL), 0);
@@ -317,7 +312,7 @@ static void the_most_specific_write_type_wins(void **state ATTR_UNUSED)
 	assert_int_equal(attr.persistence, NOT_PERSISTED);
 }
 
-static void a_late_retry_is_not_applied_again(void **state ATTR_UNUSED)
+static void a_late_retry_is_not_applied_again(void **)
 {
 	struct commit_request late = { .origin = { 8, 1 } };
 
@@ -334,15 +329,14 @@ static void a_late_retry_is_not_applied_again(void **state ATTR_UNUSED)
 	assert_int_equal(await(), 0);
 }
 
-static void a_storage_that_cannot_write_is_not_mounted_writable(
-	void **state ATTR_UNUSED)
+static void a_storage_that_cannot_write_is_not_mounted_writable(void **)
 {
 	fake_ufs_set_read_only(f.bucket);
 	assert_int_equal(mount_writable(NULL), -EROFS);
 	assert_non_null(strstr(f.text, "omit --writable"));
 }
 
-static void a_retried_commit_returns_no_later_version(void **state ATTR_UNUSED)
+static void a_retried_commit_returns_no_later_version(void **)
 {
 	uint64_t ino, first;
 
@@ -362,12 +356,11 @@ static void a_retried_commit_returns_no_later_version(void **state ATTR_UNUSED)
 	assert_true(applied.all);
 }
 
-static void on_ignored(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
-		       const void *reply ATTR_UNUSED)
+static void on_ignored(struct rpc_pending *, int, const void *)
 {
 }
 
-static void an_immediate_retry_is_recognized(void **state ATTR_UNUSED)
+static void an_immediate_retry_is_recognized(void **)
 {
 	const struct create_request req = { .origin = { 7, 1 },
 					    .at = at("/m/f"),
@@ -394,7 +387,7 @@ static void begin_silent_session(uint64_t session, const char *dir)
 }
 
 /* Until then, it gets no leases. */
-static void a_session_counts_once_it_is_journalled(void **state ATTR_UNUSED)
+static void a_session_counts_once_it_is_journalled(void **)
 {
 	const struct sessions *all = &f.master.master->term->sessions;
 
@@ -418,7 +411,7 @@ static bool is_answered_at_once(const char *path, uint64_t session)
 	return false;
 }
 
-static void a_change_waits_only_for_affected_clients(void **state ATTR_UNUSED)
+static void a_change_waits_only_for_affected_clients(void **)
 {
 	assert_int_equal(mount_writable(NULL), 0);
 	assert_int_equal(create("/m/a", S_IFDIR), 0);
@@ -458,7 +451,7 @@ static uint64_t winning_ms(uint64_t client)
 	return loop_now_ms(f.loop) - began_ms;
 }
 
-static void a_client_that_keeps_losing_gets_a_turn(void **state ATTR_UNUSED)
+static void a_client_that_keeps_losing_gets_a_turn(void **)
 {
 	enum { WINNER = 20, LOSER, AT_ONCE_MS = 500 };
 	uint64_t old;

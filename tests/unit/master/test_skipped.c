@@ -3,7 +3,7 @@
 #include "lib/tree.h"
 #include "master/metadata/skipped.h"
 
-static void the_last_listing_of_each_directory_counts(void **state ATTR_UNUSED)
+static void the_last_listing_of_each_directory_counts(void **)
 {
 	struct skipped s;
 	struct tree t;

@@ -30,7 +30,7 @@ static void assert_same(const struct slot_set *s)
 }
 
 /* The ranges begin as arrays, and become bitmaps. */
-static void it_has_what_was_added(void **state ATTR_UNUSED)
+static void it_has_what_was_added(void **)
 {
 	struct slot_set s = { 0 };
 	uint64_t random = 1;
@@ -57,7 +57,7 @@ static void it_has_what_was_added(void **state ATTR_UNUSED)
 	slot_set_clear(&s);
 }
 
-static void new_members_do_not_starve_old_ones(void **state ATTR_UNUSED)
+static void new_members_do_not_starve_old_ones(void **)
 {
 	struct slot_set s = { 0 };
 	uint32_t slot;

@@ -46,7 +46,7 @@ static void walk(int from, int to, const char *below)
 	}
 }
 
-static void a_walk_finds_directories_listed(void **state ATTR_UNUSED)
+static void a_walk_finds_directories_listed(void **)
 {
 	uint64_t lists;
 
@@ -60,7 +60,7 @@ static void a_walk_finds_directories_listed(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 100);
 }
 
-static void a_walk_that_stops_wastes_little(void **state ATTR_UNUSED)
+static void a_walk_that_stops_wastes_little(void **)
 {
 	uint64_t lists;
 
@@ -71,8 +71,7 @@ static void a_walk_that_stops_wastes_little(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 3 + 16);
 }
 
-static void lookups_list_nothing_while_names_are_forgotten(
-	void **state ATTR_UNUSED)
+static void lookups_list_nothing_while_names_are_forgotten(void **)
 {
 	uint64_t lists;
 
@@ -88,8 +87,7 @@ static void lookups_list_nothing_while_names_are_forgotten(
 	assert_true(n_lists() > lists);
 }
 
-static void walks_list_nothing_ahead_while_names_are_forgotten(
-	void **state ATTR_UNUSED)
+static void walks_list_nothing_ahead_while_names_are_forgotten(void **)
 {
 	uint64_t lists;
 
@@ -103,7 +101,7 @@ static void walks_list_nothing_ahead_while_names_are_forgotten(
 	assert_true(n_lists() > lists + 20);
 }
 
-static void slow_browsing_triggers_no_prefetch(void **state ATTR_UNUSED)
+static void slow_browsing_triggers_no_prefetch(void **)
 {
 	uint64_t lists;
 	int i;
@@ -117,8 +115,7 @@ static void slow_browsing_triggers_no_prefetch(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists + 10);
 }
 
-static void a_large_directory_is_not_prefetched_in_full(
-	void **state ATTR_UNUSED)
+static void a_large_directory_is_not_prefetched_in_full(void **)
 {
 	const struct fake_ufs_faults small = { .page = 2 };
 	uint64_t lists;
@@ -134,7 +131,7 @@ static void a_large_directory_is_not_prefetched_in_full(
 	assert_int_equal(f.n, 100);
 }
 
-static void a_failed_prefetch_is_invisible_to_clients(void **state ATTR_UNUSED)
+static void a_failed_prefetch_is_invisible_to_clients(void **)
 {
 	put_dirs(10, "x");
 	mount_and_list();
@@ -145,8 +142,7 @@ static void a_failed_prefetch_is_invisible_to_clients(void **state ATTR_UNUSED)
 	walk(4, 10, NULL);
 }
 
-static void lookups_in_many_siblings_prefetch_all_of_them(
-	void **state ATTR_UNUSED)
+static void lookups_in_many_siblings_prefetch_all_of_them(void **)
 {
 	uint64_t lists;
 	int i;
@@ -161,7 +157,7 @@ static void lookups_in_many_siblings_prefetch_all_of_them(
 	assert_int_equal(n_lists(), lists + 16);
 }
 
-static void mounting_caches_one_page_of_the_root(void **state ATTR_UNUSED)
+static void mounting_caches_one_page_of_the_root(void **)
 {
 	const struct list_request known = { .path = bytes("/data"),
 					    .known = true };
@@ -178,7 +174,7 @@ static void mounting_caches_one_page_of_the_root(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), 1);
 }
 
-static void changes_after_mounting_are_seen(void **state ATTR_UNUSED)
+static void changes_after_mounting_are_seen(void **)
 {
 	fake_ufs_set_distant(f.bucket);
 	put_dirs(2, "x");
@@ -222,7 +218,7 @@ static void mount_deep_tree(unsigned width)
 	fake_ufs_set(f.bucket, &slow);
 }
 
-static void a_component_takes_one_round_trip(void **state ATTR_UNUSED)
+static void a_component_takes_one_round_trip(void **)
 {
 	uint64_t began_ms;
 
@@ -237,7 +233,7 @@ static void a_component_takes_one_round_trip(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), 1 + 4);
 }
 
-static void paths_list_no_other_directory(void **state ATTR_UNUSED)
+static void paths_list_no_other_directory(void **)
 {
 	put_dirs(300, "x");
 	assert_int_equal(mount("/data"), 0);
@@ -259,15 +255,14 @@ static void walk_deep(const char *dir, unsigned width, unsigned levels)
 	}
 }
 
-static void a_walk_of_small_directories_takes_few_requests(
-	void **state ATTR_UNUSED)
+static void a_walk_of_small_directories_takes_few_requests(void **)
 {
 	mount_deep_tree(5);
 	walk_deep("/data/t", 5, 4);
 	assert_in_range(n_lists(), 4, 16);
 }
 
-static void a_short_walk_lists_little_of_a_large_tree(void **state ATTR_UNUSED)
+static void a_short_walk_lists_little_of_a_large_tree(void **)
 {
 	char path[64];
 
@@ -282,14 +277,13 @@ static void a_short_walk_lists_little_of_a_large_tree(void **state ATTR_UNUSED)
 	assert_in_range(n_lists(), 5, 25);
 }
 
-static void on_found(struct rpc_pending *p ATTR_UNUSED, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_found(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 }
 
 /* The group has read its keys before the name was created. */
-static void a_stalled_group_does_not_hide_a_new_name(void **state ATTR_UNUSED)
+static void a_stalled_group_does_not_hide_a_new_name(void **)
 {
 	const struct fake_ufs_faults late = { .list_back_ms = 8000 };
 	struct rpc_pending first = { 0 };
@@ -330,7 +324,7 @@ static void start_streak(unsigned group_ms)
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
 }
 
-static void a_streak_hides_a_new_name_only_for_the_ttl(void **state ATTR_UNUSED)
+static void a_streak_hides_a_new_name_only_for_the_ttl(void **)
 {
 	uint64_t requests;
 
@@ -344,8 +338,7 @@ static void a_streak_hides_a_new_name_only_for_the_ttl(void **state ATTR_UNUSED)
 }
 
 /* The program has never touched those directories. */
-static void an_old_guess_is_listed_again_at_its_first_use(
-	void **state ATTR_UNUSED)
+static void an_old_guess_is_listed_again_at_its_first_use(void **)
 {
 	uint64_t requests;
 
@@ -367,7 +360,7 @@ static void an_old_guess_is_listed_again_at_its_first_use(
 	assert_int_equal(n_lists() + n_stats(), requests + 2);
 }
 
-static void an_outage_confirms_no_guess(void **state ATTR_UNUSED)
+static void an_outage_confirms_no_guess(void **)
 {
 	start_streak(0);
 	fake_ufs_remove(f.bucket, "018/x");
@@ -381,7 +374,7 @@ static void an_outage_confirms_no_guess(void **state ATTR_UNUSED)
 }
 
 /* The first directories have said nothing about the size of the others. */
-static void a_misleading_streak_wastes_little(void **state ATTR_UNUSED)
+static void a_misleading_streak_wastes_little(void **)
 {
 	uint64_t lists;
 	char path[64];
@@ -400,7 +393,7 @@ static void a_misleading_streak_wastes_little(void **state ATTR_UNUSED)
 	assert_in_range(n_lists() - lists, 18, 18 + 3);
 }
 
-static void a_lookup_leaves_a_stalled_group(void **state ATTR_UNUSED)
+static void a_lookup_leaves_a_stalled_group(void **)
 {
 	uint64_t began_ms;
 
@@ -412,7 +405,7 @@ static void a_lookup_leaves_a_stalled_group(void **state ATTR_UNUSED)
 }
 
 /* A lookup takes 1.5 s, so a group of 4 s has not stalled. */
-static void a_lookup_waits_for_a_slow_storage(void **state ATTR_UNUSED)
+static void a_lookup_waits_for_a_slow_storage(void **)
 {
 	uint64_t requests;
 
@@ -450,7 +443,7 @@ static void start_tree(int dir)
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
 }
 
-static void misses_have_a_small_tree_listed(void **state ATTR_UNUSED)
+static void misses_have_a_small_tree_listed(void **)
 {
 	uint64_t requests;
 
@@ -463,7 +456,7 @@ static void misses_have_a_small_tree_listed(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists() + n_stats(), requests);
 }
 
-static void many_uses_confirm_a_guessed_tree(void **state ATTR_UNUSED)
+static void many_uses_confirm_a_guessed_tree(void **)
 {
 	uint64_t requests;
 	char path[64];
@@ -479,8 +472,7 @@ static void many_uses_confirm_a_guessed_tree(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists() + n_stats(), requests + 32);
 }
 
-static void the_page_of_a_tree_neither_delays_nor_hides(
-	void **state ATTR_UNUSED)
+static void the_page_of_a_tree_neither_delays_nor_hides(void **)
 {
 	uint64_t began_ms;
 
@@ -494,7 +486,7 @@ static void the_page_of_a_tree_neither_delays_nor_hides(
 	assert_int_equal(stat_path("/data/000/t/c/new/x", false), 0);
 }
 
-static void a_large_tree_wastes_one_page(void **state ATTR_UNUSED)
+static void a_large_tree_wastes_one_page(void **)
 {
 	uint64_t lists[2];
 
@@ -525,8 +517,7 @@ static void use_wide_directory(void)
 		assert_int_equal(stat_path(path_of(i, "/sub/x"), false), 0);
 }
 
-static void one_request_finds_a_tree_in_a_wide_directory(
-	void **state ATTR_UNUSED)
+static void one_request_finds_a_tree_in_a_wide_directory(void **)
 {
 	uint64_t began_ms;
 
@@ -551,7 +542,7 @@ static int stat_after_trees(int first, const char *path)
 	return rv;
 }
 
-static void an_expected_tree_may_be_something_else(void **state ATTR_UNUSED)
+static void an_expected_tree_may_be_something_else(void **)
 {
 	use_wide_directory();
 	fake_ufs_put(f.bucket, "600", 1); /* also a directory */
@@ -564,7 +555,7 @@ static void an_expected_tree_may_be_something_else(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 10);
 }
 
-static void on_refreshed(struct key_refresh *k ATTR_UNUSED, int code)
+static void on_refreshed(struct key_refresh *, int code)
 {
 	assert_int_equal(code, 0);
 }
@@ -592,7 +583,7 @@ static void notify_during_lookup(const char *path, const char *object,
 	sim_run(f.loop, 3000);
 }
 
-static void an_event_during_a_lookup_is_applied(void **state ATTR_UNUSED)
+static void an_event_during_a_lookup_is_applied(void **)
 {
 	put_dirs(1, "x");
 	put_dirs(1, "y");
@@ -602,7 +593,7 @@ static void an_event_during_a_lookup_is_applied(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/000/x", false), -ENOENT);
 }
 
-static void an_event_below_an_expected_tree_is_applied(void **state ATTR_UNUSED)
+static void an_event_below_an_expected_tree_is_applied(void **)
 {
 	use_wide_directory();
 	notify_during_lookup("/data/500", "500/sub/new", false);
@@ -611,8 +602,7 @@ static void an_event_below_an_expected_tree_is_applied(void **state ATTR_UNUSED)
 }
 
 /* A page of the parent answers the lookup, whose sample lacks the new file. */
-static void a_write_during_a_lookup_discards_its_sample(
-	void **state ATTR_UNUSED)
+static void a_write_during_a_lookup_discards_its_sample(void **)
 {
 	struct rpc_pending lookup = { 0 };
 

@@ -59,8 +59,7 @@ static uint32_t execute_on(unsigned worker)
 	return outcome.trouble;
 }
 
-static void on_draft_written(struct rpc_pending *p, int code,
-			     const void *reply ATTR_UNUSED)
+static void on_draft_written(struct rpc_pending *p, int code, const void *)
 {
 	end(p, code);
 }
@@ -101,14 +100,14 @@ static void stage_file(enum stage_mode mode)
 	assert_int_equal(bucket()->staged, mode == STAGE_ALWAYS);
 }
 
-static void a_small_file_is_not_staged_for_free(void **state ATTR_UNUSED)
+static void a_small_file_is_not_staged_for_free(void **)
 {
 	stage_file(STAGE_IF_FREE);
 	assert_int_equal(put.receipt.len, 0);
 	assert_int_equal(bucket()->puts, 0);
 }
 
-static void another_worker_publishes_despite_failures(void **state ATTR_UNUSED)
+static void another_worker_publishes_despite_failures(void **)
 {
 	const struct fake_ufs_faults down = { .fail_per_million = 1000000 };
 	uint64_t version, size;
@@ -132,7 +131,7 @@ static void another_worker_publishes_despite_failures(void **state ATTR_UNUSED)
 	assert_true(outcome.end.version.len);
 }
 
-static void a_conflict_aborts_the_upload(void **state ATTR_UNUSED)
+static void a_conflict_aborts_the_upload(void **)
 {
 	stage_file(STAGE_ALWAYS);
 	fake_ufs_put(f.bucket, "d/a", 3);
@@ -142,7 +141,7 @@ static void a_conflict_aborts_the_upload(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->staged, 0);
 }
 
-static void a_refusal_aborts_the_upload(void **state ATTR_UNUSED)
+static void a_refusal_aborts_the_upload(void **)
 {
 	stage_file(STAGE_ALWAYS);
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .locked = "d/a" });
@@ -151,7 +150,7 @@ static void a_refusal_aborts_the_upload(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->staged, 0);
 }
 
-static void giving_up_needs_no_receipt(void **state ATTR_UNUSED)
+static void giving_up_needs_no_receipt(void **)
 {
 	stage_file(STAGE_ALWAYS);
 	put.receipt.len = 0;
@@ -162,14 +161,14 @@ static void giving_up_needs_no_receipt(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->staged, 0);
 }
 
-static void an_expired_upload_is_stale(void **state ATTR_UNUSED)
+static void an_expired_upload_is_stale(void **)
 {
 	stage_file(STAGE_ALWAYS);
 	fake_ufs_expire_staged(f.bucket);
 	assert_int_equal(execute_on(SECOND), ESTALE);
 }
 
-static void a_damaged_receipt_is_stale(void **state ATTR_UNUSED)
+static void a_damaged_receipt_is_stale(void **)
 {
 	stage_file(STAGE_ALWAYS);
 	receipt[0] ^= 1;

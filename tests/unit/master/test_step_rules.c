@@ -28,15 +28,14 @@ bool __wrap_persist_ops_get(const struct namespace *ns, uint64_t number,
 	return __real_persist_ops_get(ns, number, out);
 }
 
-static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
-			  uint64_t size ATTR_UNUSED)
+static uint64_t upload_ms(void *, const char *path, uint64_t)
 {
 	return strstr(path, "stuck")  ? 100 * LONG_MS
 	       : strstr(path, "slow") ? SLOW_MS
 				      : 0;
 }
 
-static void on_changed(void *owner ATTR_UNUSED, const char *path ATTR_UNUSED)
+static void on_changed(void *, const char *)
 {
 	assert_true(!always || bucket_has(always));
 }

@@ -22,8 +22,7 @@ enum { HEAVY = LARGE + 1 };
 /* The bucket must have one of these names after each of its changes. */
 static const char *const *either;
 
-static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
-			  uint64_t size)
+static uint64_t upload_ms(void *, const char *path, uint64_t size)
 {
 	return strstr(path, "stuck")  ? 100 * LONG_MS
 	       : size == HEAVY        ? LONG_MS
@@ -31,7 +30,7 @@ static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
 				      : 0;
 }
 
-static void on_changed(void *owner ATTR_UNUSED, const char *path ATTR_UNUSED)
+static void on_changed(void *, const char *)
 {
 	assert_true(!either || bucket_has(either[0]) || bucket_has(either[1]));
 }
@@ -96,7 +95,7 @@ static void assert_saved(unsigned version)
 
 /* ---- staging ---- */
 
-static void many_files_are_published_in_few_trips(void **state ATTR_UNUSED)
+static void many_files_are_published_in_few_trips(void **)
 {
 	start();
 	make_dir("d");
@@ -113,7 +112,7 @@ static void many_files_are_published_in_few_trips(void **state ATTR_UNUSED)
 	assert_true(bucket_has("d/config"));
 }
 
-static void outdated_saves_are_skipped(void **state ATTR_UNUSED)
+static void outdated_saves_are_skipped(void **)
 {
 	start();
 	save(1);
@@ -169,7 +168,7 @@ static void saves_with_pauses_are_stored(void **state)
 	}
 }
 
-static void a_rotation_delays_no_other_tree(void **state ATTR_UNUSED)
+static void a_rotation_delays_no_other_tree(void **)
 {
 	start();
 	make_dir("run");
@@ -186,7 +185,7 @@ static void a_rotation_delays_no_other_tree(void **state ATTR_UNUSED)
 
 /* The put of d/b is released while its directory waits for the move.  The step
  * of the move is then reopened, and merges with that of the put. */
-static void a_step_does_not_wait_for_itself(void **state ATTR_UNUSED)
+static void a_step_does_not_wait_for_itself(void **)
 {
 	start();
 	make_dir("d");
@@ -208,7 +207,7 @@ static void a_step_does_not_wait_for_itself(void **state ATTR_UNUSED)
 }
 
 /* The renamed file is removed before it is stored, so its move does nothing. */
-static void a_removal_makes_no_way_for_a_skipped_file(void **state ATTR_UNUSED)
+static void a_removal_makes_no_way_for_a_skipped_file(void **)
 {
 	start();
 	write_file("best", 1, LARGE, FIRST);
@@ -233,7 +232,7 @@ static uint64_t count_ended(void)
 
 /* The move overtakes the first removal, so the old leader may have started it.
  * A late attempt would take the job's next file of that name. */
-static void a_move_that_may_have_overtaken_is_fenced(void **state ATTR_UNUSED)
+static void a_move_that_may_have_overtaken_is_fenced(void **)
 {
 	uint64_t ended;
 
@@ -263,7 +262,7 @@ static void a_move_that_may_have_overtaken_is_fenced(void **state ATTR_UNUSED)
 
 /* The job keeps the previous save as a hard link.  A name that was never stored
  * has no readers in the storage for which a step would have to wait. */
-static void replaced_links_delay_no_step(void **state ATTR_UNUSED)
+static void replaced_links_delay_no_step(void **)
 {
 	uint64_t size = 0;
 
@@ -368,7 +367,7 @@ static void the_last_file_of_a_step_is_not_given_up(void **state)
 	}
 }
 
-static void a_lock_file_causes_no_staging(void **state ATTR_UNUSED)
+static void a_lock_file_causes_no_staging(void **)
 {
 	start();
 	make_dir("d");
@@ -381,7 +380,7 @@ static void a_lock_file_causes_no_staging(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->stages, 0);
 }
 
-static void an_expired_upload_is_repeated(void **state ATTR_UNUSED)
+static void an_expired_upload_is_repeated(void **)
 {
 	start();
 	save(1);
@@ -394,7 +393,7 @@ static void an_expired_upload_is_repeated(void **state ATTR_UNUSED)
 	assert_saved(2);
 }
 
-static void uploads_of_a_removed_directory_are_aborted(void **state ATTR_UNUSED)
+static void uploads_of_a_removed_directory_are_aborted(void **)
 {
 	start();
 	make_dir("d");
@@ -409,7 +408,7 @@ static void uploads_of_a_removed_directory_are_aborted(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "");
 }
 
-static void a_marker_of_a_skipped_save_waits(void **state ATTR_UNUSED)
+static void a_marker_of_a_skipped_save_waits(void **)
 {
 	start();
 	write_file("0", 1, 1000, SECOND);
@@ -426,7 +425,7 @@ static void a_marker_of_a_skipped_save_waits(void **state ATTR_UNUSED)
 
 /* ---- new directories ---- */
 
-static void an_open_file_is_no_pause(void **state ATTR_UNUSED)
+static void an_open_file_is_no_pause(void **)
 {
 	uint64_t ino;
 
@@ -445,7 +444,7 @@ static void an_open_file_is_no_pause(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "d/config d/model ");
 }
 
-static void an_endless_directory_is_published(void **state ATTR_UNUSED)
+static void an_endless_directory_is_published(void **)
 {
 	start();
 	make_dir("d");
@@ -458,7 +457,7 @@ static void an_endless_directory_is_published(void **state ATTR_UNUSED)
 }
 
 /* The move is ready, but follows the uploads, and one of those is lost. */
-static void a_waiting_move_publishes_no_directory(void **state ATTR_UNUSED)
+static void a_waiting_move_publishes_no_directory(void **)
 {
 	start();
 	write_file("stored", 1, 10, SECOND);
@@ -474,7 +473,7 @@ static void a_waiting_move_publishes_no_directory(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "stored ");
 }
 
-static void an_awaited_file_leaves_its_step(void **state ATTR_UNUSED)
+static void an_awaited_file_leaves_its_step(void **)
 {
 	start();
 	make_dir("d");
@@ -499,7 +498,7 @@ static void rotate(const char *dir, const char *name, unsigned workers)
 	writer_number++;
 }
 
-static void sibling_jobs_stay_apart_under_a_new_leader(void **state ATTR_UNUSED)
+static void sibling_jobs_stay_apart_under_a_new_leader(void **)
 {
 	start();
 	make_dir("a");
@@ -520,7 +519,7 @@ static void sibling_jobs_stay_apart_under_a_new_leader(void **state ATTR_UNUSED)
 
 /* Save n is that of writer n % 2, and its model stays open until save n + 1 has
  * begun.  So one directory is unfinished at any moment. */
-static void overlapping_saves_are_stored(void **state ATTR_UNUSED)
+static void overlapping_saves_are_stored(void **)
 {
 	enum { SAVE_MS = 5000, LAG_SAVES = 32 };
 	uint64_t models[2] = { 0 };
@@ -551,7 +550,7 @@ static void overlapping_saves_are_stored(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_rename_follows_its_writer(void **state ATTR_UNUSED)
+static void a_rename_follows_its_writer(void **)
 {
 	start();
 	make_dir("data");
@@ -568,7 +567,7 @@ static void a_rename_follows_its_writer(void **state ATTR_UNUSED)
 }
 
 /* The job has not noticed the loss, and completes its save. */
-static void a_late_shard_is_no_new_save(void **state ATTR_UNUSED)
+static void a_late_shard_is_no_new_save(void **)
 {
 	start();
 	save(1);
@@ -661,7 +660,7 @@ static void no_size_or_layout_releases_a_removal(void **state)
 	}
 }
 
-static void a_directory_never_moves_without_a_file(void **state ATTR_UNUSED)
+static void a_directory_never_moves_without_a_file(void **)
 {
 	start();
 	make_dir("tmp");
@@ -736,7 +735,7 @@ static unsigned copy_beyond_a_step(void)
 	return i - 1;
 }
 
-static void a_cut_leaves_files_that_await_their_rename(void **state ATTR_UNUSED)
+static void a_cut_leaves_files_that_await_their_rename(void **)
 {
 	unsigned last;
 
@@ -752,8 +751,7 @@ static void a_cut_leaves_files_that_await_their_rename(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->puts, last + 1);
 }
 
-static void a_wait_covers_files_that_await_their_rename(
-	void **state ATTR_UNUSED)
+static void a_wait_covers_files_that_await_their_rename(void **)
 {
 	start();
 	write_file(temporary(1), 1, 10, FIRST);
@@ -762,7 +760,7 @@ static void a_wait_covers_files_that_await_their_rename(
 	assert_stored(temporary(1), 1, 10);
 }
 
-static void temporary_files_form_a_series(void **state ATTR_UNUSED)
+static void temporary_files_form_a_series(void **)
 {
 	enum { FILES = 40 };
 
@@ -778,7 +776,7 @@ static void temporary_files_form_a_series(void **state ATTR_UNUSED)
 /* What the name "copy" has before the rename. */
 enum target { TARGET_ABSENT, TARGET_STORED, TARGET_PENDING, TARGETS };
 
-static void on_change_near_copy(void *owner, const char *path ATTR_UNUSED)
+static void on_change_near_copy(void *owner, const char *)
 {
 	const enum target *target = owner;
 	uint64_t size = 0;

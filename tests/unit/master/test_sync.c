@@ -30,7 +30,7 @@ static size_t n_cached(const char *path)
 	return f.n;
 }
 
-static void changes_in_the_storage_are_noticed(void **state ATTR_UNUSED)
+static void changes_in_the_storage_are_noticed(void **)
 {
 	uint64_t changed, gone;
 
@@ -56,7 +56,7 @@ static void changes_in_the_storage_are_noticed(void **state ATTR_UNUSED)
 }
 
 /* The background sync keeps the names fresh. */
-static void lookups_do_not_wait_for_the_storage(void **state ATTR_UNUSED)
+static void lookups_do_not_wait_for_the_storage(void **)
 {
 	uint64_t stats;
 	int i;
@@ -73,7 +73,7 @@ static void lookups_do_not_wait_for_the_storage(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats);
 }
 
-static void mounts_without_an_interval_cost_nothing(void **state ATTR_UNUSED)
+static void mounts_without_an_interval_cost_nothing(void **)
 {
 	static const char *const intervals[] = { "never", "0" };
 	uint64_t lists;
@@ -97,7 +97,7 @@ static void mounts_without_an_interval_cost_nothing(void **state ATTR_UNUSED)
 }
 
 /* A directory that no client has listed is not listed by the sync either. */
-static void only_listed_directories_are_compared(void **state ATTR_UNUSED)
+static void only_listed_directories_are_compared(void **)
 {
 	uint64_t lists;
 
@@ -110,7 +110,7 @@ static void only_listed_directories_are_compared(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists(), lists);
 }
 
-static void the_listing_rate_is_bounded(void **state ATTR_UNUSED)
+static void the_listing_rate_is_bounded(void **)
 {
 	uint64_t lists;
 	char name[32];
@@ -135,7 +135,7 @@ static void the_listing_rate_is_bounded(void **state ATTR_UNUSED)
 	assert_int_equal(n_lists() - lists, 1002); /* one by the mount */
 }
 
-static void a_new_leader_starts_a_round(void **state ATTR_UNUSED)
+static void a_new_leader_starts_a_round(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount_synced("1h"), 0);
@@ -148,7 +148,7 @@ static void a_new_leader_starts_a_round(void **state ATTR_UNUSED)
 	assert_int_equal(n_cached("/data/a"), 2);
 }
 
-static void a_storage_that_fails_is_tried_again(void **state ATTR_UNUSED)
+static void a_storage_that_fails_is_tried_again(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount_synced("1m"), 0);
@@ -162,7 +162,7 @@ static void a_storage_that_fails_is_tried_again(void **state ATTR_UNUSED)
 }
 
 /* A directory that may not be listed does not affect the others. */
-static void a_directory_that_is_refused_is_left_out(void **state ATTR_UNUSED)
+static void a_directory_that_is_refused_is_left_out(void **)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	fake_ufs_put(f.bucket, "b/x", 1);
@@ -177,7 +177,7 @@ static void a_directory_that_is_refused_is_left_out(void **state ATTR_UNUSED)
 	assert_int_equal(n_cached("/data/a") + n_cached("/data/b"), 3);
 }
 
-static void a_master_can_stop_during_a_round(void **state ATTR_UNUSED)
+static void a_master_can_stop_during_a_round(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 

@@ -43,7 +43,7 @@ static void begin_term(void)
 	f.master.master->term = term_begin(&options);
 }
 
-static void a_job_resumes_in_the_next_term(void **state ATTR_UNUSED)
+static void a_job_resumes_in_the_next_term(void **)
 {
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
@@ -82,7 +82,7 @@ static void begin_stat(const char *path)
 	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_any);
 }
 
-static void work_in_flight_is_drained(void **state ATTR_UNUSED)
+static void work_in_flight_is_drained(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 
@@ -98,7 +98,7 @@ static void work_in_flight_is_drained(void **state ATTR_UNUSED)
 
 /* Another master may have been the leader meanwhile, and have journaled newer
  * metadata. */
-static void a_storage_reply_to_an_old_term_is_ignored(void **state ATTR_UNUSED)
+static void a_storage_reply_to_an_old_term_is_ignored(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 	struct namespace *tree = master_namespace(f.master.master);

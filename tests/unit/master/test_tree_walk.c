@@ -44,7 +44,7 @@ static void put_tree(struct fake_ufs *bucket, unsigned dirs, unsigned each)
 	set_page(0);
 }
 
-static void on_progress(struct tree_walk *w ATTR_UNUSED)
+static void on_progress(struct tree_walk *)
 {
 }
 
@@ -109,7 +109,7 @@ static size_t most_listings_of_sync(void)
 	return peak;
 }
 
-static void the_sync_hurries_only_if_it_is_slow(void **state ATTR_UNUSED)
+static void the_sync_hurries_only_if_it_is_slow(void **)
 {
 	fake_ufs_set_distant(f.bucket);
 	put_tree(f.bucket, 600, 1);
@@ -120,7 +120,7 @@ static void the_sync_hurries_only_if_it_is_slow(void **state ATTR_UNUSED)
 	assert_in_range(most_listings_of_sync(), 48, 49);
 }
 
-static void listings_in_flight_are_limited(void **state ATTR_UNUSED)
+static void listings_in_flight_are_limited(void **)
 {
 	put_tree(f.bucket, 200, 1);
 	assert_int_equal(walk_all(), 200);
@@ -158,7 +158,7 @@ static uint64_t requests_of_walk(size_t expected_files)
 	return walk.found.pages;
 }
 
-static void small_directories_share_requests(void **state ATTR_UNUSED)
+static void small_directories_share_requests(void **)
 {
 	put_dirs(0, 3000, 4);
 	assert_in_range(requests_of_walk(12000), 15, 18);
@@ -168,14 +168,14 @@ static void small_directories_share_requests(void **state ATTR_UNUSED)
 	assert_int_equal(walk.found.gone, 1);
 }
 
-static void large_directories_waste_few_requests(void **state ATTR_UNUSED)
+static void large_directories_waste_few_requests(void **)
 {
 	put_dirs(0, 12, 1100);
 	assert_in_range(requests_of_walk(13200), 25, 27);
 	assert_int_equal(requests_of_walk(13200), 25);
 }
 
-static void a_huge_directory_does_not_end_grouping(void **state ATTR_UNUSED)
+static void a_huge_directory_does_not_end_grouping(void **)
 {
 	put_dirs(0, 345, 2);
 	put_dirs(345, 1, 20000);
@@ -183,7 +183,7 @@ static void a_huge_directory_does_not_end_grouping(void **state ATTR_UNUSED)
 	assert_in_range(requests_of_walk(21998), 23, 70);
 }
 
-static void the_sync_lists_known_directories_in_groups(void **state ATTR_UNUSED)
+static void the_sync_lists_known_directories_in_groups(void **)
 {
 	uint64_t before;
 
@@ -221,12 +221,12 @@ static size_t entries_of(const char *path)
 	return f.n;
 }
 
-static void on_refreshed(struct key_refresh *k ATTR_UNUSED, int code)
+static void on_refreshed(struct key_refresh *, int code)
 {
 	assert_int_equal(code, 0);
 }
 
-static void a_group_does_not_undo_newer_answers(void **state ATTR_UNUSED)
+static void a_group_does_not_undo_newer_answers(void **)
 {
 	struct key_refresh event = { 0 };
 
@@ -241,7 +241,7 @@ static void a_group_does_not_undo_newer_answers(void **state ATTR_UNUSED)
 	assert_int_equal(walk_end(), 103);
 }
 
-static void events_during_a_first_listing_are_applied(void **state ATTR_UNUSED)
+static void events_during_a_first_listing_are_applied(void **)
 {
 	const struct fake_ufs_faults late = { .list_back_ms = SOON_MS };
 	struct key_refresh created, removed;
@@ -267,7 +267,7 @@ static void events_during_a_first_listing_are_applied(void **state ATTR_UNUSED)
 }
 
 /* The listing has the directory, whose only key was removed afterwards. */
-static void a_group_does_not_resurrect_a_notified_key(void **state ATTR_UNUSED)
+static void a_group_does_not_resurrect_a_notified_key(void **)
 {
 	struct key_refresh event;
 
@@ -280,7 +280,7 @@ static void a_group_does_not_resurrect_a_notified_key(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/m/002/only", false), -ENOENT);
 }
 
-static void a_group_does_not_undo_changes(void **state ATTR_UNUSED)
+static void a_group_does_not_undo_changes(void **)
 {
 	put_tree(f.bucket, 50, 2);
 	assert_int_equal(walk_all(), 100);
@@ -302,7 +302,7 @@ static void a_group_does_not_undo_changes(void **state ATTR_UNUSED)
 	assert_int_equal(entries_of("/m/009/1"), 2);
 }
 
-static void the_leader_can_stop_during_a_group(void **state ATTR_UNUSED)
+static void the_leader_can_stop_during_a_group(void **)
 {
 	put_dirs(0, 300, 10);
 	requests_of_walk(3000);

@@ -35,7 +35,7 @@ static int step(size_t n)
 	return await();
 }
 
-static void a_walk_in_steps_counts_each_file_once(void **state ATTR_UNUSED)
+static void a_walk_in_steps_counts_each_file_once(void **)
 {
 	uint64_t files = 0, steps = 0;
 
@@ -55,7 +55,7 @@ static void a_walk_in_steps_counts_each_file_once(void **state ATTR_UNUSED)
 	assert_true(steps > 1);
 }
 
-static void a_walk_continues_after_a_missing_directory(void **state ATTR_UNUSED)
+static void a_walk_continues_after_a_missing_directory(void **)
 {
 	wait_for(submit("loadMetadata", "/", true));
 	strcpy(cursor, "!gone/deeper/file");

@@ -21,7 +21,7 @@ static struct term *term(void)
 	return f.master.master->term;
 }
 
-static bool is_leased(void *owner ATTR_UNUSED, uint64_t dir)
+static bool is_leased(void *, uint64_t dir)
 {
 	for (size_t i = 0; i < n_used; i++)
 		if (used[i] == dir)
@@ -29,7 +29,7 @@ static bool is_leased(void *owner ATTR_UNUSED, uint64_t dir)
 	return false;
 }
 
-static unsigned recall(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+static unsigned recall(void *, uint64_t)
 {
 	return 0;
 }
@@ -100,7 +100,7 @@ static void assert_shared_listings(void)
 	assert_in_range(work(ROUNDS), ROUNDS, 3 * ROUNDS);
 }
 
-static void idle_leases_cost_nothing(void **state ATTR_UNUSED)
+static void idle_leases_cost_nothing(void **)
 {
 	uint64_t lists;
 
@@ -113,7 +113,7 @@ static void idle_leases_cost_nothing(void **state ATTR_UNUSED)
 	assert_true(syncer_is_late(&term()->syncer));
 }
 
-static void only_used_directories_are_refreshed(void **state ATTR_UNUSED)
+static void only_used_directories_are_refreshed(void **)
 {
 	uint64_t stats;
 
@@ -132,19 +132,19 @@ static void only_used_directories_are_refreshed(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats + 1);
 }
 
-static void few_siblings_share_listings(void **state ATTR_UNUSED)
+static void few_siblings_share_listings(void **)
 {
 	use_tree(8, 0);
 	assert_shared_listings();
 }
 
-static void a_nested_tree_shares_listings(void **state ATTR_UNUSED)
+static void a_nested_tree_shares_listings(void **)
 {
 	use_tree(8, 8);
 	assert_shared_listings();
 }
 
-static void lookups_do_not_split_groups(void **state ATTR_UNUSED)
+static void lookups_do_not_split_groups(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 100, .max_ms = 400 };
 	char path[32];
@@ -188,7 +188,7 @@ static void resume_with(int n)
 	}
 }
 
-static void an_epoch_after_a_pause_shares_listings(void **state ATTR_UNUSED)
+static void an_epoch_after_a_pause_shares_listings(void **)
 {
 	uint64_t stats;
 
@@ -202,7 +202,7 @@ static void an_epoch_after_a_pause_shares_listings(void **state ATTR_UNUSED)
 }
 
 /* It waits for the storage, so few of its directories are in use at once. */
-static void a_slowed_job_gets_a_sweep(void **state ATTR_UNUSED)
+static void a_slowed_job_gets_a_sweep(void **)
 {
 	char path[32];
 
@@ -221,7 +221,7 @@ static void a_slowed_job_gets_a_sweep(void **state ATTR_UNUSED)
 	assert_int_equal(known_length("/data/299/f"), 2);
 }
 
-static void a_walk_of_a_nested_tree_gets_a_sweep(void **state ATTR_UNUSED)
+static void a_walk_of_a_nested_tree_gets_a_sweep(void **)
 {
 	char path[32];
 	uint64_t lists;
@@ -242,7 +242,7 @@ static void a_walk_of_a_nested_tree_gets_a_sweep(void **state ATTR_UNUSED)
 	assert_in_range(n_lists() - lists, 1, 30);
 }
 
-static void a_few_uses_do_not_pay_for_a_large_tree(void **state ATTR_UNUSED)
+static void a_few_uses_do_not_pay_for_a_large_tree(void **)
 {
 	char path[32];
 
@@ -259,7 +259,7 @@ static void a_few_uses_do_not_pay_for_a_large_tree(void **state ATTR_UNUSED)
 }
 
 /* A file system, unlike an object store, lists each directory by itself. */
-static void a_few_uses_do_not_pay_for_many_listings(void **state ATTR_UNUSED)
+static void a_few_uses_do_not_pay_for_many_listings(void **)
 {
 	char path[32];
 	uint64_t lists;
@@ -280,7 +280,7 @@ static void a_few_uses_do_not_pay_for_many_listings(void **state ATTR_UNUSED)
 	assert_in_range(n_lists() - lists, 1, 30);
 }
 
-static void a_paid_sweep_is_not_repeated(void **state ATTR_UNUSED)
+static void a_paid_sweep_is_not_repeated(void **)
 {
 	use_tree(300, 0);
 	work(1);
@@ -291,7 +291,7 @@ static void a_paid_sweep_is_not_repeated(void **state ATTR_UNUSED)
 	assert_int_equal(known_length("/data/299/f"), 1);
 }
 
-static void a_past_outage_does_not_outlast_a_pause(void **state ATTR_UNUSED)
+static void a_past_outage_does_not_outlast_a_pause(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
 	const struct fake_ufs_faults failing = { .fail_per_million = 1000000 };

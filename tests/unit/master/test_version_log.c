@@ -27,7 +27,7 @@ static void apply(struct known *k, enum known_event event, const char *path,
 		    (schema_bytes){ value, strlen(value) });
 }
 
-static void a_move_carries_the_latest_version(void **state ATTR_UNUSED)
+static void a_move_carries_the_latest_version(void **)
 {
 	struct known k = { .keeps_previous = true };
 	const struct known_object *o;
@@ -40,7 +40,7 @@ static void a_move_carries_the_latest_version(void **state ATTR_UNUSED)
 	known_clear(&k);
 }
 
-static void a_replayed_reset_keeps_a_later_verdict(void **state ATTR_UNUSED)
+static void a_replayed_reset_keeps_a_later_verdict(void **)
 {
 	const struct journal_record reset = { .type = JOURNAL_reset };
 	struct version_log log = { .fd = memfd_create("versions", 0) };
@@ -60,7 +60,7 @@ static void a_replayed_reset_keeps_a_later_verdict(void **state ATTR_UNUSED)
 	tree_close(&t);
 }
 
-static void a_reused_directory_loads_linearly(void **state ATTR_UNUSED)
+static void a_reused_directory_loads_linearly(void **)
 {
 	struct known k = { 0 };
 	char path[32];
@@ -76,8 +76,7 @@ static void a_reused_directory_loads_linearly(void **state ATTR_UNUSED)
 	known_clear(&k);
 }
 
-static bool needs_nothing(void *owner ATTR_UNUSED, uint32_t mount ATTR_UNUSED,
-			  schema_bytes path ATTR_UNUSED)
+static bool needs_nothing(void *, uint32_t, schema_bytes)
 {
 	return false;
 }
@@ -88,7 +87,7 @@ static void import(void *into, enum known_event event, uint32_t mount,
 	known_apply(into, event, mount, path, value);
 }
 
-static void the_latest_witnesses_survive_a_compaction(void **state ATTR_UNUSED)
+static void the_latest_witnesses_survive_a_compaction(void **)
 {
 	struct known k = { 0 }, compacted = { 0 };
 	struct witnesses *w;
@@ -113,7 +112,7 @@ static void the_latest_witnesses_survive_a_compaction(void **state ATTR_UNUSED)
 	known_clear(&compacted);
 }
 
-static void each_mount_has_its_own_last_batch(void **state ATTR_UNUSED)
+static void each_mount_has_its_own_last_batch(void **)
 {
 	struct known k = { 0 }, compacted = { 0 };
 	const struct known_object *o;

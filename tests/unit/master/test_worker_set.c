@@ -42,8 +42,7 @@ static struct fixture {
 
 static uint8_t key[32] = "the key of a simulated cluster";
 
-static void on_answer(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_answer(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	f.answered = true;
@@ -96,8 +95,7 @@ static void leave(uint32_t id)
 	f.workers[id].runs = false;
 }
 
-static void on_set(struct rpc_pending *p ATTR_UNUSED, int code,
-		   const void *reply)
+static void on_set(struct rpc_pending *, int code, const void *reply)
 {
 	const struct workers_reply *r = reply;
 
@@ -130,8 +128,7 @@ static size_t refresh(void)
 	return f.entries;
 }
 
-static void serve_known_set(void *role ATTR_UNUSED, struct rpc_call *call,
-			    const void *request ATTR_UNUSED)
+static void serve_known_set(void *, struct rpc_call *call, const void *)
 {
 	struct workers_reply set;
 	struct worker_info *infos = worker_table_answer(
@@ -161,7 +158,7 @@ static void fail_over(uint32_t late)
 			join(id);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const rpc_handler handlers[] = {
 		[WORKER_CALL_known_set] = serve_known_set,
@@ -196,7 +193,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	rpc_client_close(f.rpc);
 	sim_master_stop(&f.master);
@@ -217,7 +214,7 @@ static void assert_sizes(unsigned live, unsigned homes)
 	assert_int_equal(f.set.homes.n, homes);
 }
 
-static void only_changed_entries_are_sent(void **state ATTR_UNUSED)
+static void only_changed_entries_are_sent(void **)
 {
 	assert_int_equal(refresh(), 0);
 	join(N + 1);
@@ -229,7 +226,7 @@ static void only_changed_entries_are_sent(void **state ATTR_UNUSED)
 	assert_sizes(N, N + 1);
 }
 
-static void a_restart_changes_no_home(void **state ATTR_UNUSED)
+static void a_restart_changes_no_home(void **)
 {
 	const uint64_t version = f.set.homes_version;
 
@@ -251,7 +248,7 @@ static void a_restart_changes_no_home(void **state ATTR_UNUSED)
 	assert_int_equal(peer_set_get(&f.set, 3)->weight, CAPACITY / 2);
 }
 
-static void a_worker_that_stays_away_loses_its_blocks(void **state ATTR_UNUSED)
+static void a_worker_that_stays_away_loses_its_blocks(void **)
 {
 	f.workers[5].restart_ms = 0;
 	join(5);
@@ -265,7 +262,7 @@ static void a_worker_that_stays_away_loses_its_blocks(void **state ATTR_UNUSED)
 	assert_sizes(N - 2, N - 2);
 }
 
-static void the_masters_pause_does_not_end_a_restart(void **state ATTR_UNUSED)
+static void the_masters_pause_does_not_end_a_restart(void **)
 {
 	leave(3);
 	sim_spend(f.master.loop, GRACE_MS);
@@ -277,7 +274,7 @@ static void the_masters_pause_does_not_end_a_restart(void **state ATTR_UNUSED)
 	assert_sizes(N - 1, N - 1);
 }
 
-static void a_slow_handover_counts_as_a_restart(void **state ATTR_UNUSED)
+static void a_slow_handover_counts_as_a_restart(void **)
 {
 	const struct named_number handover = {
 		{ NUMBER_HANDOVER, strlen(NUMBER_HANDOVER) }, 1
@@ -300,7 +297,7 @@ static void remove_worker(uint32_t id)
 		     .origin = { 9, id }, .worker = id, .lost = true });
 }
 
-static void removing_a_worker_ends_its_restart(void **state ATTR_UNUSED)
+static void removing_a_worker_ends_its_restart(void **)
 {
 	leave(3);
 	remove_worker(3);
@@ -308,7 +305,7 @@ static void removing_a_worker_ends_its_restart(void **state ATTR_UNUSED)
 	assert_sizes(N - 1, N - 1);
 }
 
-static void a_failover_continues_the_deltas(void **state ATTR_UNUSED)
+static void a_failover_continues_the_deltas(void **)
 {
 	leave(3);
 	refresh();
@@ -322,8 +319,7 @@ static void a_failover_continues_the_deltas(void **state ATTR_UNUSED)
 	assert_sizes(N - 1, N - 1);
 }
 
-static void an_inherited_entry_is_not_both_live_and_restarting(
-	void **state ATTR_UNUSED)
+static void an_inherited_entry_is_not_both_live_and_restarting(void **)
 {
 	for (size_t i = 0; i < f.table.n; i++)
 		f.table.at[i]->info.restarting = true;
@@ -334,7 +330,7 @@ static void an_inherited_entry_is_not_both_live_and_restarting(
 	assert_false(peer_set_get(&f.set, N)->restarting);
 }
 
-static void workers_that_left_are_not_waited_for(void **state ATTR_UNUSED)
+static void workers_that_left_are_not_waited_for(void **)
 {
 	leave(3);
 	leave(N);
@@ -352,7 +348,7 @@ static void workers_that_left_are_not_waited_for(void **state ATTR_UNUSED)
 	assert_null(worker_table_get(&f.table, N));
 }
 
-static void a_removed_worker_is_not_waited_for(void **state ATTR_UNUSED)
+static void a_removed_worker_is_not_waited_for(void **)
 {
 	leave(3);
 	remove_worker(3);
@@ -362,7 +358,7 @@ static void a_removed_worker_is_not_waited_for(void **state ATTR_UNUSED)
 	assert_int_equal(refresh(), N - 1);
 }
 
-static void live_workers_are_waited_for(void **state ATTR_UNUSED)
+static void live_workers_are_waited_for(void **)
 {
 	fail_over(7);
 	assert_false(ask_for_set());
@@ -380,8 +376,7 @@ static void live_workers_are_waited_for(void **state ATTR_UNUSED)
 	assert_sizes(N + 1, N + 1);
 }
 
-static void a_worker_that_misses_the_failover_may_be_restarting(
-	void **state ATTR_UNUSED)
+static void a_worker_that_misses_the_failover_may_be_restarting(void **)
 {
 	fail_over(7);
 	assert_false(ask_for_set());
@@ -390,7 +385,7 @@ static void a_worker_that_misses_the_failover_may_be_restarting(
 	assert_sizes(N - 1, N);
 }
 
-static void the_wait_lasts_while_workers_arrive(void **state ATTR_UNUSED)
+static void the_wait_lasts_while_workers_arrive(void **)
 {
 	for (uint32_t id = 1; id <= N; id++)
 		f.workers[id].runs = false;
@@ -405,8 +400,7 @@ static void the_wait_lasts_while_workers_arrive(void **state ATTR_UNUSED)
 	assert_int_equal(f.entries, 0);
 }
 
-static void on_old_set(struct rpc_pending *p ATTR_UNUSED, int code,
-		       const void *reply)
+static void on_old_set(struct rpc_pending *, int code, const void *reply)
 {
 	const struct workers_reply *r = reply;
 
@@ -416,7 +410,7 @@ static void on_old_set(struct rpc_pending *p ATTR_UNUSED, int code,
 	f.entries = r->workers.n;
 }
 
-static void an_older_release_gets_the_whole_set(void **state ATTR_UNUSED)
+static void an_older_release_gets_the_whole_set(void **)
 {
 	const struct workers_request req = { .epoch = f.table.epoch };
 

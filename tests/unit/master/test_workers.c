@@ -34,8 +34,7 @@ static struct fixture {
 
 static uint8_t key[32] = "the key of a simulated cluster";
 
-static void on_any(struct rpc_pending *p ATTR_UNUSED, int code,
-		   const void *reply ATTR_UNUSED)
+static void on_any(struct rpc_pending *, int code, const void *)
 {
 	f.calls++;
 	f.code = code;
@@ -62,8 +61,7 @@ static void call(struct rpc_client *client, const struct rpc_method *method,
 
 /* ---- the worker ---- */
 
-static void serve_drop(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_drop(void *, struct rpc_call *call, const void *request)
 {
 	const struct drop_request *req = request;
 	const struct drop_reply reply = { 0 };
@@ -201,7 +199,7 @@ static void mount(void)
 	call(f.client, RPC_MASTER_METHOD(mount), &req, on_any);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.loop = sim_new();
@@ -222,7 +220,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	rpc_client_close(f.client);
 	rpc_client_close(f.worker);
@@ -239,8 +237,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_loss_is_noticed_within_ten_seconds_of_the_last_heartbeat(
-	void **state ATTR_UNUSED)
+static void a_loss_is_noticed_within_ten_seconds_of_the_last_heartbeat(void **)
 {
 	uint64_t sent_ms, epoch;
 	unsigned phase;
@@ -261,7 +258,7 @@ static void a_loss_is_noticed_within_ten_seconds_of_the_last_heartbeat(
 }
 
 /* It says so itself, and nobody is sent to it any more. */
-static void who_leaves_is_out_of_the_set_at_once(void **state ATTR_UNUSED)
+static void who_leaves_is_out_of_the_set_at_once(void **)
 {
 	struct heartbeat_request req = {
 		.capacity = 1 << 30, .life = 1, .number = 2, .leaving = true
@@ -297,7 +294,7 @@ static void lose(void)
 	assert_true(f.heard.register_again);
 }
 
-static void who_is_back_has_what_it_had(void **state ATTR_UNUSED)
+static void who_is_back_has_what_it_had(void **)
 {
 	lose();
 	register_worker(1);
@@ -308,7 +305,7 @@ static void who_is_back_has_what_it_had(void **state ATTR_UNUSED)
 	assert_int_equal(holders(false), 0);
 }
 
-static void who_has_begun_anew_reports_all(void **state ATTR_UNUSED)
+static void who_has_begun_anew_reports_all(void **)
 {
 	lose();
 	register_worker(2);
@@ -321,7 +318,7 @@ static void who_has_begun_anew_reports_all(void **state ATTR_UNUSED)
 	assert_int_equal(holders(false), 1);
 }
 
-static void a_report_may_come_twice_but_not_be_missing(void **state ATTR_UNUSED)
+static void a_report_may_come_twice_but_not_be_missing(void **)
 {
 	holders(false);
 	register_worker(1);
@@ -337,7 +334,7 @@ static void a_report_may_come_twice_but_not_be_missing(void **state ATTR_UNUSED)
 	assert_int_equal(holders(false), 1);
 }
 
-static void a_version_that_went_meanwhile_is_dropped(void **state ATTR_UNUSED)
+static void a_version_that_went_meanwhile_is_dropped(void **)
 {
 	uint64_t old;
 
@@ -352,7 +349,7 @@ static void a_version_that_went_meanwhile_is_dropped(void **state ATTR_UNUSED)
 	assert_int_equal(f.dropped, old);
 }
 
-static void what_a_worker_had_is_forgotten_in_the_end(void **state ATTR_UNUSED)
+static void what_a_worker_had_is_forgotten_in_the_end(void **)
 {
 	lose();
 	sim_run(f.loop, 3700 * 1000);
@@ -361,7 +358,7 @@ static void what_a_worker_had_is_forgotten_in_the_end(void **state ATTR_UNUSED)
 	assert_int_equal(holders(false), 0);
 }
 
-static void the_epoch_grows_whatever_the_clock_says(void **state ATTR_UNUSED)
+static void the_epoch_grows_whatever_the_clock_says(void **)
 {
 	uint64_t before;
 	int i;
@@ -391,7 +388,7 @@ static uint64_t put_file(unsigned number)
 	return f.id;
 }
 
-static void a_stream_of_stale_files_takes_few_calls(void **state ATTR_UNUSED)
+static void a_stream_of_stale_files_takes_few_calls(void **)
 {
 	enum { WORKERS = 20, FILES = 500 };
 	struct heartbeat_request req = {
@@ -450,7 +447,7 @@ static int claim(uint64_t life, uint64_t place, uint64_t run,
 	return claim_code;
 }
 
-static void a_copy_of_a_running_worker_is_a_clone(void **state ATTR_UNUSED)
+static void a_copy_of_a_running_worker_is_a_clone(void **)
 {
 	assert_int_equal(claim(11, HERE, 1, 0), 0);
 	assert_int_equal(claim(12, THERE, 1, 0), -EINPROGRESS);
@@ -460,7 +457,7 @@ static void a_copy_of_a_running_worker_is_a_clone(void **state ATTR_UNUSED)
 	assert_int_equal(claim(12, THERE, 1, 2000), -EEXIST);
 }
 
-static void only_one_current_copy_succeeds_a_worker(void **state ATTR_UNUSED)
+static void only_one_current_copy_succeeds_a_worker(void **)
 {
 	assert_int_equal(claim(11, HERE, 2, 0), 0);
 	sim_run(f.loop, 10000);
@@ -469,7 +466,7 @@ static void only_one_current_copy_succeeds_a_worker(void **state ATTR_UNUSED)
 	assert_int_equal(claim(14, ELSEWHERE, 2, 0), -EEXIST);
 }
 
-static void a_new_leader_waits_for_the_original(void **state ATTR_UNUSED)
+static void a_new_leader_waits_for_the_original(void **)
 {
 	assert_int_equal(claim(11, HERE, 2, 0), 0);
 	sim_master_stop(&f.master);
@@ -481,8 +478,7 @@ static void a_new_leader_waits_for_the_original(void **state ATTR_UNUSED)
 	assert_int_equal(claim(12, THERE, 1, 0), -EEXIST);
 }
 
-static void the_masters_pause_is_not_the_workers_silence(
-	void **state ATTR_UNUSED)
+static void the_masters_pause_is_not_the_workers_silence(void **)
 {
 	register_worker(1);
 	report(1, 1, true, 0, 0);
@@ -494,7 +490,7 @@ static void the_masters_pause_is_not_the_workers_silence(
 	assert_int_equal(live_workers(), 0);
 }
 
-static void two_processes_never_share_an_id(void **state ATTR_UNUSED)
+static void two_processes_never_share_an_id(void **)
 {
 	assert_int_equal(claim(11, HERE, 1, 0), 0);
 	assert_int_equal(claim(12, HERE, 2, 0), 0);

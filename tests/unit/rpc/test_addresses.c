@@ -25,14 +25,14 @@ static struct fixture {
 	int done, code;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&f, 0, sizeof(f));
 	rpc_pair_init(&f.pair, PAIR_TCP);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.client)
 		rpc_client_close(f.client);
@@ -45,8 +45,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void serve_open(void *role, struct rpc_call *call,
-		       const void *request ATTR_UNUSED)
+static void serve_open(void *role, struct rpc_call *call, const void *)
 {
 	((struct server *)role)->calls++;
 	rpc_reply(call, &(struct open_reply){ 0 });
@@ -95,8 +94,7 @@ static void connect_to(const char *first, const char *second,
 	rpc_client_expect(f.client, role, node);
 }
 
-static void on_done(struct rpc_pending *p ATTR_UNUSED, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct rpc_pending *, int code, const void *)
 {
 	f.code = code;
 	f.done++;
@@ -119,7 +117,7 @@ static void is_unavailable(const struct server *wrong, const char *words)
 	assert_int_equal(wrong->calls, 0);
 }
 
-static void another_worker_gets_no_call(void **state ATTR_UNUSED)
+static void another_worker_gets_no_call(void **)
 {
 	const struct server *wrong = start(0, RPC_WORKER, 1, f.pair.credential);
 	const struct server *right = start(1, RPC_WORKER, 2, f.pair.credential);
@@ -134,8 +132,7 @@ static void another_worker_gets_no_call(void **state ATTR_UNUSED)
 
 /* A client opens its further lanes at the same time.  Here and in the next
  * test, the two servers stand for one worker on two networks. */
-static void simultaneous_connections_use_the_first_address(
-	void **state ATTR_UNUSED)
+static void simultaneous_connections_use_the_first_address(void **)
 {
 	const struct server *first = start(0, RPC_WORKER, 1, f.pair.credential);
 	const struct server *second =
@@ -170,7 +167,7 @@ static int refuse_at(char *address)
 	return fd;
 }
 
-static void an_address_that_has_refused_stays_first(void **state ATTR_UNUSED)
+static void an_address_that_has_refused_stays_first(void **)
 {
 	const struct server *first = &f.servers[0];
 	const int fd = refuse_at(f.servers[0].address);
@@ -186,7 +183,7 @@ static void an_address_that_has_refused_stays_first(void **state ATTR_UNUSED)
 	assert_int_equal(first->calls, 1);
 }
 
-static void masters_and_workers_are_not_mistaken(void **state ATTR_UNUSED)
+static void masters_and_workers_are_not_mistaken(void **)
 {
 	const struct server *master =
 		start(0, RPC_MASTER, 1, f.pair.credential);
@@ -200,7 +197,7 @@ static void masters_and_workers_are_not_mistaken(void **state ATTR_UNUSED)
 }
 
 /* A wrong key ends a call for good, but another cluster's worker must not. */
-static void a_foreign_worker_is_only_unavailable(void **state ATTR_UNUSED)
+static void a_foreign_worker_is_only_unavailable(void **)
 {
 	static const uint8_t other_key[32] = { 0xee };
 	const struct server *s;
@@ -215,7 +212,7 @@ static void a_foreign_worker_is_only_unavailable(void **state ATTR_UNUSED)
 	is_unavailable(s, "the cluster keys do not match");
 }
 
-static void an_advertised_host_gets_the_listen_port(void **state ATTR_UNUSED)
+static void an_advertised_host_gets_the_listen_port(void **)
 {
 	const char *const configured[] = { "nat", "[fd00::1]:5", NULL };
 	const struct server *s = start(0, RPC_WORKER, 1, f.pair.credential);
@@ -229,13 +226,13 @@ static void an_advertised_host_gets_the_listen_port(void **state ATTR_UNUSED)
 	assert_string_equal(list, expected);
 }
 
-static void on_answer(struct resolver_wait *wait ATTR_UNUSED)
+static void on_answer(struct resolver_wait *)
 {
 	f.done++;
 }
 
 /* There are more names than threads.  They are literals, which need no DNS. */
-static void a_resolver_is_freed_during_lookups(void **state ATTR_UNUSED)
+static void a_resolver_is_freed_during_lookups(void **)
 {
 	struct resolver *r = resolver_new(f.pair.client_loop);
 	struct resolver_wait waits[80];

@@ -123,7 +123,7 @@ static enum write_opening on_open(struct rpc_offer *offer, struct loop *loop)
 	return s->id == DECLINED ? WRITE_DECLINED : WRITE_READY;
 }
 
-static void on_release(struct rpc_offer *offer ATTR_UNUSED)
+static void on_release(struct rpc_offer *)
 {
 	f.released++;
 }
@@ -141,8 +141,7 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 	free(s);
 }
 
-static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_read(void *, struct rpc_call *call, const void *request)
 {
 	const struct read_request *req = request;
 	struct served *s;
@@ -182,8 +181,7 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 	assert_true(rpc_offer_file(call, &(struct read_reply){ 0 }, &s->offer));
 }
 
-static void serve_write(void *role ATTR_UNUSED, struct rpc_call *call,
-			const void *request)
+static void serve_write(void *, struct rpc_call *call, const void *request)
 {
 	const struct draft_write_request *req = request;
 	const schema_bytes data = req->edits.at[0].bytes;
@@ -208,8 +206,7 @@ struct reading {
 	char buf[];
 };
 
-static void on_read(struct rpc_pending *p, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_read(struct rpc_pending *p, int code, const void *)
 {
 	struct reading *r = container_of(p, struct reading, pending);
 
@@ -253,8 +250,7 @@ struct writing {
 	msgpack_sbuffer encoded;
 };
 
-static void on_written(struct rpc_pending *p, int code,
-		       const void *reply ATTR_UNUSED)
+static void on_written(struct rpc_pending *p, int code, const void *)
 {
 	struct writing *w = container_of(p, struct writing, pending);
 
@@ -326,7 +322,7 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	f.let_go = true;
 	rpc_pair_close(&f.pair);
@@ -336,7 +332,7 @@ static int teardown(void **state ATTR_UNUSED)
 
 /* ---- bundles ---- */
 
-static void reads_of_one_loop_iteration_are_one_frame(void **state ATTR_UNUSED)
+static void reads_of_one_loop_iteration_are_one_frame(void **)
 {
 	const uint64_t before = metric_value(METRIC_rpc_bundles);
 
@@ -349,7 +345,7 @@ static void reads_of_one_loop_iteration_are_one_frame(void **state ATTR_UNUSED)
 	assert_int_equal(metric_value(METRIC_rpc_bundles) - before, 2);
 }
 
-static void a_bundle_keeps_its_place(void **state ATTR_UNUSED)
+static void a_bundle_keeps_its_place(void **)
 {
 	start(1);
 	ask_many(3, 1000);
@@ -374,7 +370,7 @@ static int open_bundle(uint8_t n, enum frame_kind kind)
 	return bundle_open(&e, calls);
 }
 
-static void a_bundle_has_a_limit_and_only_calls(void **state ATTR_UNUSED)
+static void a_bundle_has_a_limit_and_only_calls(void **)
 {
 	assert_int_equal(open_bundle(FRAME_BUNDLE_MAX, FRAME_CALL),
 			 FRAME_BUNDLE_MAX);
@@ -397,7 +393,7 @@ static int stream(uint64_t pause_ms)
 	return __builtin_popcountll(f.sessions);
 }
 
-static void only_a_fast_link_gets_more_connections(void **state ATTR_UNUSED)
+static void only_a_fast_link_gets_more_connections(void **)
 {
 	start(3);
 	assert_int_equal(stream(LANES_WINDOW_MS), 1);
@@ -406,7 +402,7 @@ static void only_a_fast_link_gets_more_connections(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, 0);
 }
 
-static void a_full_window_gets_more_connections(void **state ATTR_UNUSED)
+static void a_full_window_gets_more_connections(void **)
 {
 	struct lanes_meter far = { 0 }, near = { 0 };
 
@@ -418,7 +414,7 @@ static void a_full_window_gets_more_connections(void **state ATTR_UNUSED)
 	assert_int_equal(lanes_wanted(&near, 1, 3 * MIB, 1, 8), 1);
 }
 
-static void slow_storage_is_no_distant_link(void **state ATTR_UNUSED)
+static void slow_storage_is_no_distant_link(void **)
 {
 	struct rpc_client *c;
 
@@ -442,7 +438,7 @@ static void slow_storage_is_no_distant_link(void **state ATTR_UNUSED)
 	assert_int_equal(__builtin_popcountll(f.sessions), 1);
 }
 
-static void lanes_close_together_and_reopen(void **state ATTR_UNUSED)
+static void lanes_close_together_and_reopen(void **)
 {
 	start(2);
 	assert_int_equal(stream(1), 2);
@@ -455,7 +451,7 @@ static void lanes_close_together_and_reopen(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, 8);
 }
 
-static void an_old_server_gets_plain_calls(void **state ATTR_UNUSED)
+static void an_old_server_gets_plain_calls(void **)
 {
 	const uint64_t before = metric_value(METRIC_rpc_bundles);
 
@@ -498,7 +494,7 @@ static void start_away(void)
 	assert_int_equal(f.released, 2);
 }
 
-static void connections_stay_if_the_pool_takes_no_job(void **state ATTR_UNUSED)
+static void connections_stay_if_the_pool_takes_no_job(void **)
 {
 	spread(0);
 	start(1);
@@ -507,7 +503,7 @@ static void connections_stay_if_the_pool_takes_no_job(void **state ATTR_UNUSED)
 	assert_int_equal(f.away, 0);
 }
 
-static void loops_send_every_byte_in_its_place(void **state ATTR_UNUSED)
+static void loops_send_every_byte_in_its_place(void **)
 {
 	struct rpc_pair *p = &f.pair;
 	/* TLS copies each byte several times, which sanitizers make slow. */
@@ -539,7 +535,7 @@ static void park_a_read(void)
 	assert_non_null(f.parked);
 }
 
-static void a_deferred_reply_follows_its_connection(void **state ATTR_UNUSED)
+static void a_deferred_reply_follows_its_connection(void **)
 {
 	start_away();
 	park_a_read();
@@ -553,7 +549,7 @@ static void a_deferred_reply_follows_its_connection(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, 0);
 }
 
-static void a_deferred_reply_outlives_its_connection(void **state ATTR_UNUSED)
+static void a_deferred_reply_outlives_its_connection(void **)
 {
 	start_away();
 	park_a_read();
@@ -565,7 +561,7 @@ static void a_deferred_reply_outlives_its_connection(void **state ATTR_UNUSED)
 }
 
 /* The calls exceed the relay's window, and wait beyond a recall. */
-static void a_full_session_is_read_no_further(void **state ATTR_UNUSED)
+static void a_full_session_is_read_no_further(void **)
 {
 	struct rpc_pair *p = &f.pair;
 
@@ -589,7 +585,7 @@ static void a_full_session_is_read_no_further(void **state ATTR_UNUSED)
 	assert_false(f.overtaken);
 }
 
-static void another_loop_passes_descriptors(void **state ATTR_UNUSED)
+static void another_loop_passes_descriptors(void **)
 {
 	start_away();
 	ask(f.pair.client, PASSED, 0);
@@ -609,7 +605,7 @@ static void hold_a_loop(void)
 	ask_many(2, 1000);
 }
 
-static void loops_work_in_parallel(void **state ATTR_UNUSED)
+static void loops_work_in_parallel(void **)
 {
 	struct rpc_pair *p = &f.pair;
 	struct rpc_client *other;
@@ -627,7 +623,7 @@ static void loops_work_in_parallel(void **state ATTR_UNUSED)
 }
 
 /* By the time the loop continues, file ids may belong to another cluster. */
-static void no_offer_is_sent_after_a_close(void **state ATTR_UNUSED)
+static void no_offer_is_sent_after_a_close(void **)
 {
 	hold_a_loop();
 	rpc_server_close(f.pair.server);
@@ -639,7 +635,7 @@ static void no_offer_is_sent_after_a_close(void **state ATTR_UNUSED)
 }
 
 /* A worker that stops closes its server right after the last reply. */
-static void a_reply_before_a_close_arrives(void **state ATTR_UNUSED)
+static void a_reply_before_a_close_arrives(void **)
 {
 	start_away();
 	ask(f.pair.client, KEPT, 0);
@@ -652,7 +648,7 @@ static void a_reply_before_a_close_arrives(void **state ATTR_UNUSED)
 }
 
 /* The server checks the order and the bytes, also of cancelled calls. */
-static void other_loops_carry_written_data(void **state ATTR_UNUSED)
+static void other_loops_carry_written_data(void **)
 {
 	struct writing *w;
 
@@ -723,7 +719,7 @@ static void request_slots(void)
 	wait_for_all();
 }
 
-static void a_call_keeps_its_slot_until_it_is_answered(void **s ATTR_UNUSED)
+static void a_call_keeps_its_slot_until_it_is_answered(void **)
 {
 	start(1);
 	request_slots();
@@ -741,7 +737,7 @@ static void a_call_keeps_its_slot_until_it_is_answered(void **s ATTR_UNUSED)
 	assert_int_equal(answer_writes(), 6);
 }
 
-static void an_untrusted_client_gets_no_slots(void **state ATTR_UNUSED)
+static void an_untrusted_client_gets_no_slots(void **)
 {
 	start(1);
 	list_entry(f.pair.server->sessions.next, struct rpc_session, link)
@@ -751,7 +747,7 @@ static void an_untrusted_client_gets_no_slots(void **state ATTR_UNUSED)
 	assert_int_equal(answer_writes(), 0);
 }
 
-static void a_limit_on_file_sizes_leaves_the_socket(void **state ATTR_UNUSED)
+static void a_limit_on_file_sizes_leaves_the_socket(void **)
 {
 	struct rlimit old;
 
@@ -766,7 +762,7 @@ static void a_limit_on_file_sizes_leaves_the_socket(void **state ATTR_UNUSED)
 	assert_int_equal(answer_writes(), 0);
 }
 
-static void a_position_must_name_a_call_in_a_slot(void **state ATTR_UNUSED)
+static void a_position_must_name_a_call_in_a_slot(void **)
 {
 	static const uint8_t header[] = { 0x95, FRAME_CALL, 1, 2, 0, 0x90 };
 	static const struct envelope wrong[] = {
@@ -801,7 +797,7 @@ static void a_position_must_name_a_call_in_a_slot(void **state ATTR_UNUSED)
 }
 
 /* Each write begins like a long frame, so all but the first are its content. */
-static void the_server_sees_a_slow_frame_arrive(void **state ATTR_UNUSED)
+static void the_server_sees_a_slow_frame_arrive(void **)
 {
 	struct conn *client, *server;
 	msgpack_packer body;
@@ -827,7 +823,7 @@ static void the_server_sees_a_slow_frame_arrive(void **state ATTR_UNUSED)
 }
 
 /* The client's ping could be far behind its data.  Here it sends none yet. */
-static void bulk_data_counts_as_a_ping(void **state ATTR_UNUSED)
+static void bulk_data_counts_as_a_ping(void **)
 {
 	start(1);
 	const uint64_t heard_ms = rpc_client_heard_ms(f.pair.client);

@@ -43,18 +43,17 @@ static struct fixture {
 	int client_lost;
 } f;
 
-static void on_sent(void *owner ATTR_UNUSED)
+static void on_sent(void *)
 {
 	f.sent++;
 }
 
-static void on_cancel(void *owner ATTR_UNUSED)
+static void on_cancel(void *)
 {
 	f.cancels++;
 }
 
-static void serve_open(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_open(void *, struct rpc_call *call, const void *request)
 {
 	const struct open_request *req = request;
 	const struct open_reply reply = { .length = req->id * 2 };
@@ -88,8 +87,7 @@ static void answer_held(void)
 		rpc_reply(f.held[--f.n_held], &reply);
 }
 
-static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_read(void *, struct rpc_call *call, const void *request)
 {
 	const struct read_request *req = request;
 	const struct read_reply reply = { .source = 2 };
@@ -105,8 +103,7 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 }
 
 /* Answers with many ids: more than fit in a frame if asked for that. */
-static void serve_explain(void *role ATTR_UNUSED, struct rpc_call *call,
-			  const void *request)
+static void serve_explain(void *, struct rpc_call *call, const void *request)
 {
 	const struct explain_request *req = request;
 	uint64_t *ids = calloc((size_t)req->id, sizeof(*ids));
@@ -143,7 +140,7 @@ static void on_notice(void *owner, unsigned number, const void *notice)
 	f.notices++;
 }
 
-static void on_client_lost(void *owner ATTR_UNUSED)
+static void on_client_lost(void *)
 {
 	f.client_lost++;
 }
@@ -177,7 +174,7 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	answer_held();
 	rpc_pair_close(&f.pair);
@@ -247,7 +244,7 @@ static void read_bytes(uint64_t id, uint64_t offset, uint32_t len)
 	rpc_pair_run(&f.pair, &f.done, 1);
 }
 
-static void a_call_is_answered(void **state ATTR_UNUSED)
+static void a_call_is_answered(void **)
 {
 	assert_int_equal(open_and_wait(21), 0);
 	assert_int_equal(f.length, 42);
@@ -267,7 +264,7 @@ static void on_one_of_many(struct rpc_pending *p, int code, const void *reply)
 }
 
 /* More than a connection may have in flight, too. */
-static void calls_in_flight_get_each_their_own_answer(void **state ATTR_UNUSED)
+static void calls_in_flight_get_each_their_own_answer(void **)
 {
 	const int n = 900;
 	struct rpc_pending *calls = calloc((size_t)n, sizeof(*calls));
@@ -285,14 +282,14 @@ static void calls_in_flight_get_each_their_own_answer(void **state ATTR_UNUSED)
 	free(calls);
 }
 
-static void an_error_comes_with_its_code_and_sentence(void **state ATTR_UNUSED)
+static void an_error_comes_with_its_code_and_sentence(void **)
 {
 	assert_int_equal(open_and_wait(ID_FAIL), ERR_CHANGED);
 	assert_string_equal(f.call.err.msg, "id 1000 is another by now");
 	assert_int_equal(f.call.err.code, ERR_CHANGED);
 }
 
-static void an_unknown_call_names_the_upgrade(void **state ATTR_UNUSED)
+static void an_unknown_call_names_the_upgrade(void **)
 {
 	const struct drop_request req = { .ids = { NULL, 0 } };
 
@@ -305,7 +302,7 @@ static void an_unknown_call_names_the_upgrade(void **state ATTR_UNUSED)
 			       "the call drop; upgrade acached on its host"));
 }
 
-static void raw_bytes_land_in_the_callers_buffer(void **state ATTR_UNUSED)
+static void raw_bytes_land_in_the_callers_buffer(void **)
 {
 	f.call.progress = on_progress;
 	read_bytes(1, 0, BIG);
@@ -322,7 +319,7 @@ static void raw_bytes_land_in_the_callers_buffer(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.sent, 3);
 }
 
-static void a_files_bytes_come_without_a_copy(void **state ATTR_UNUSED)
+static void a_files_bytes_come_without_a_copy(void **)
 {
 	f.call.progress = NULL;
 	read_bytes(ID_FD, 4097, BIG - 4097);
@@ -332,16 +329,14 @@ static void a_files_bytes_come_without_a_copy(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.sent, 1);
 }
 
-static void a_file_that_is_too_short_cuts_the_connection(
-	void **state ATTR_UNUSED)
+static void a_file_that_is_too_short_cuts_the_connection(void **)
 {
 	read_bytes(ID_FD, BIG - 10, 11);
 	assert_int_equal(f.code, -ECONNRESET);
 	assert_int_equal(open_and_wait(21), 0);
 }
 
-static void more_bytes_than_there_is_room_for_fail_the_call(
-	void **state ATTR_UNUSED)
+static void more_bytes_than_there_is_room_for_fail_the_call(void **)
 {
 	f.got[1000] = 1;
 	read_bytes(ID_TOO_MUCH, 0, 1000);
@@ -351,8 +346,7 @@ static void more_bytes_than_there_is_room_for_fail_the_call(
 	assert_int_equal(f.client_lost, 0);
 }
 
-static void on_explain(struct rpc_pending *p ATTR_UNUSED, int code,
-		       const void *reply)
+static void on_explain(struct rpc_pending *, int code, const void *reply)
 {
 	const struct explain_reply *r = reply;
 	size_t i;
@@ -374,7 +368,7 @@ static void explain(uint64_t id)
 	rpc_pair_run(&f.pair, &f.done, 1);
 }
 
-static void a_reply_may_be_long_but_not_too_long(void **state ATTR_UNUSED)
+static void a_reply_may_be_long_but_not_too_long(void **)
 {
 	explain(100000);
 	assert_int_equal(f.code, 0);
@@ -385,7 +379,7 @@ static void a_reply_may_be_long_but_not_too_long(void **state ATTR_UNUSED)
 	assert_int_equal(f.length, 3);
 }
 
-static void a_descriptor_comes_along(void **state ATTR_UNUSED)
+static void a_descriptor_comes_along(void **)
 {
 	char byte;
 
@@ -400,8 +394,7 @@ static void a_descriptor_comes_along(void **state ATTR_UNUSED)
 	assert_int_equal(f.call.fd, -1);
 }
 
-static void who_cancels_is_called_back_and_the_server_told(
-	void **state ATTR_UNUSED)
+static void who_cancels_is_called_back_and_the_server_told(void **)
 {
 	open_id(ID_HOLD);
 	rpc_pair_run(&f.pair, &f.n_held, 1);
@@ -416,7 +409,7 @@ static void who_cancels_is_called_back_and_the_server_told(
 	assert_int_equal(f.length, 42);
 }
 
-static void a_call_not_yet_sent_can_be_cancelled(void **state ATTR_UNUSED)
+static void a_call_not_yet_sent_can_be_cancelled(void **)
 {
 	open_id(21);
 	rpc_cancel(&f.call);
@@ -426,7 +419,7 @@ static void a_call_not_yet_sent_can_be_cancelled(void **state ATTR_UNUSED)
 	assert_int_equal(f.opens, 1);
 }
 
-static void a_deadline_ends_a_call_at_both_ends(void **state ATTR_UNUSED)
+static void a_deadline_ends_a_call_at_both_ends(void **)
 {
 	assert_int_equal(open_and_wait(1), 0);
 	f.call.deadline_ms = loop_now_ms(f.pair.client_loop) + 30;
@@ -437,7 +430,7 @@ static void a_deadline_ends_a_call_at_both_ends(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.cancels, 1);
 }
 
-static void without_a_server_a_call_fails(void **state ATTR_UNUSED)
+static void without_a_server_a_call_fails(void **)
 {
 	rpc_server_close(f.pair.server);
 	f.pair.server = NULL;
@@ -448,7 +441,7 @@ static void without_a_server_a_call_fails(void **state ATTR_UNUSED)
 	assert_int_equal(f.client_lost, 0);
 }
 
-static void a_cut_connection_fails_its_calls_at_once(void **state ATTR_UNUSED)
+static void a_cut_connection_fails_its_calls_at_once(void **)
 {
 	open_id(ID_HOLD);
 	rpc_pair_run(&f.pair, &f.n_held, 1);
@@ -464,8 +457,7 @@ static void on_server_closed(void *owner)
 	++*(int *)owner;
 }
 
-static void a_closed_server_is_gone_with_its_last_answer(
-	void **state ATTR_UNUSED)
+static void a_closed_server_is_gone_with_its_last_answer(void **)
 {
 	int closed = 0;
 
@@ -481,7 +473,7 @@ static void a_closed_server_is_gone_with_its_last_answer(
 	rpc_pair_run(&f.pair, &closed, 1);
 }
 
-static void closing_the_client_cancels_its_calls(void **state ATTR_UNUSED)
+static void closing_the_client_cancels_its_calls(void **)
 {
 	open_id(ID_HOLD);
 	rpc_pair_run(&f.pair, &f.n_held, 1);
@@ -500,8 +492,8 @@ static void closing_the_client_cancels_its_calls(void **state ATTR_UNUSED)
 static struct listener *listener;
 static int accepted;
 
-static void on_accepted(void *owner ATTR_UNUSED, struct connection *c,
-			const struct peer_credentials *peer ATTR_UNUSED)
+static void on_accepted(void *, struct connection *c,
+			const struct peer_credentials *)
 {
 	accepted++;
 	f.pair.server_loop->transport->ops->close(c);
@@ -540,15 +532,14 @@ static void close_client(void)
 	f.pair.client = NULL;
 }
 
-static void on_end_close(struct rpc_pending *p ATTR_UNUSED, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_end_close(struct rpc_pending *, int code, const void *)
 {
 	assert_true(code < 0);
 	close_client();
 	f.done++;
 }
 
-static void on_lost_close(void *owner ATTR_UNUSED)
+static void on_lost_close(void *)
 {
 	f.client_lost++;
 	close_client();
@@ -573,18 +564,18 @@ static void check_closing_when_cut(int lost)
 	nobody_has_come();
 }
 
-static void a_client_may_be_closed_by_its_last_calls(void **state ATTR_UNUSED)
+static void a_client_may_be_closed_by_its_last_calls(void **)
 {
 	check_closing_when_cut(1);
 }
 
-static void a_client_may_be_closed_when_it_is_lost(void **state ATTR_UNUSED)
+static void a_client_may_be_closed_when_it_is_lost(void **)
 {
 	rpc_client_on_lost(f.pair.client, on_lost_close, NULL);
 	check_closing_when_cut(1);
 }
 
-static void a_client_may_be_closed_while_it_connects(void **state ATTR_UNUSED)
+static void a_client_may_be_closed_while_it_connects(void **)
 {
 	count_connections();
 	open_id(1);
@@ -599,14 +590,14 @@ static void a_client_may_be_closed_while_it_connects(void **state ATTR_UNUSED)
 	assert_int_equal(f.client_lost, 0);
 }
 
-static void on_watch_close(void *owner ATTR_UNUSED, bool away)
+static void on_watch_close(void *, bool away)
 {
 	assert_true(away);
 	f.notices++;
 	close_client();
 }
 
-static void who_is_away_may_be_closed(void **state ATTR_UNUSED)
+static void who_is_away_may_be_closed(void **)
 {
 	count_connections();
 	rpc_client_watch(f.pair.client, 900, on_watch_close, NULL);
@@ -615,19 +606,18 @@ static void who_is_away_may_be_closed(void **state ATTR_UNUSED)
 	nobody_has_come();
 }
 
-static void on_watch(void *owner ATTR_UNUSED, bool away ATTR_UNUSED)
+static void on_watch(void *, bool)
 {
 	f.notices++;
 }
 
-static void on_polled(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_polled(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	f.done++;
 }
 
-static void a_long_poll_causes_no_pings(void **state ATTR_UNUSED)
+static void a_long_poll_causes_no_pings(void **)
 {
 	struct rpc_pending poll = { .held_ms = 60000 };
 	uint64_t heard_ms;
@@ -650,7 +640,7 @@ static void a_long_poll_causes_no_pings(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.done, 2);
 }
 
-static void an_overdue_long_poll_is_watched(void **state ATTR_UNUSED)
+static void an_overdue_long_poll_is_watched(void **)
 {
 	struct rpc_pending poll = { .held_ms = 2000 };
 
@@ -677,7 +667,7 @@ static uint64_t pings_served(void)
 	return n;
 }
 
-static void a_silent_master_gets_few_pings(void **state ATTR_UNUSED)
+static void a_silent_master_gets_few_pings(void **)
 {
 	uint64_t pings;
 
@@ -694,7 +684,7 @@ static void a_silent_master_gets_few_pings(void **state ATTR_UNUSED)
 }
 
 /* Within the millisecond, as on one host. */
-static void who_answers_pings_at_once_is_there(void **state ATTR_UNUSED)
+static void who_answers_pings_at_once_is_there(void **)
 {
 	const struct sim_net_faults at_once = { 0, 0, 0 };
 
@@ -707,7 +697,7 @@ static void who_answers_pings_at_once_is_there(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.done, 1);
 }
 
-static void a_notice_reaches_the_client(void **state ATTR_UNUSED)
+static void a_notice_reaches_the_client(void **)
 {
 	const uint64_t id = 77;
 	const struct let_go_notice notice = { .ids = { &id, 1 } };
@@ -730,7 +720,7 @@ static void on_drained(void *owner)
 	f.drained++;
 }
 
-static void draining_waits_for_calls_and_takes_no_more(void **state ATTR_UNUSED)
+static void draining_waits_for_calls_and_takes_no_more(void **)
 {
 	struct rpc_pending held = { 0 };
 	const struct open_request req = { .id = ID_HOLD };
@@ -748,7 +738,7 @@ static void draining_waits_for_calls_and_takes_no_more(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.drained, 1);
 }
 
-static void an_idle_server_is_drained_at_once(void **state ATTR_UNUSED)
+static void an_idle_server_is_drained_at_once(void **)
 {
 	rpc_server_drain(f.pair.server, on_drained, &f);
 	assert_int_equal(f.drained, 0);

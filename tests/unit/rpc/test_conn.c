@@ -36,8 +36,7 @@ static struct fixture {
 	uint64_t length, bad_frames;
 } f;
 
-static void serve_open(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request ATTR_UNUSED)
+static void serve_open(void *, struct rpc_call *call, const void *)
 {
 	const struct open_reply reply = { .length = 1 };
 
@@ -46,8 +45,7 @@ static void serve_open(void *role ATTR_UNUSED, struct rpc_call *call,
 }
 
 /* Answers with as many numbers as the id says. */
-static void serve_explain(void *role ATTR_UNUSED, struct rpc_call *call,
-			  const void *request)
+static void serve_explain(void *, struct rpc_call *call, const void *request)
 {
 	const struct explain_request *req = request;
 	uint64_t *blocks = calloc((size_t)req->id, sizeof(*blocks));
@@ -79,7 +77,7 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	struct transport *t = f.pair.server_loop->transport;
 
@@ -93,8 +91,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_open(struct rpc_pending *p ATTR_UNUSED, int code,
-		    const void *reply)
+static void on_open(struct rpc_pending *, int code, const void *reply)
 {
 	const struct open_reply *r = reply;
 
@@ -182,7 +179,7 @@ static void a_server_without_a_key_refuses_over_tcp(void **state)
 		says("refused this client: the worker has no cluster key");
 }
 
-static void another_cluster_is_refused(void **state ATTR_UNUSED)
+static void another_cluster_is_refused(void **)
 {
 	memset(f.pair.server_me.cluster, 1, 16);
 	memset(f.pair.client_me.cluster, 2, 16);
@@ -192,14 +189,14 @@ static void another_cluster_is_refused(void **state ATTR_UNUSED)
 	     "clusters");
 }
 
-static void who_does_not_know_his_cluster_takes_any(void **state ATTR_UNUSED)
+static void who_does_not_know_his_cluster_takes_any(void **)
 {
 	memset(f.pair.server_me.cluster, 1, 16);
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call(), 0);
 }
 
-static void only_our_user_and_root_are_trusted_unseen(void **state ATTR_UNUSED)
+static void only_our_user_and_root_are_trusted_unseen(void **)
 {
 	struct peer_credentials peer = { .local = true, .uid = geteuid() };
 
@@ -294,7 +291,7 @@ static const struct connection_events raw_events = {
 	.closed = raw_closed,
 };
 
-static void raw_sent(struct connection_write *w, int code ATTR_UNUSED)
+static void raw_sent(struct connection_write *w, int)
 {
 	container_of(w, struct raw, write)->sent++;
 }
@@ -412,7 +409,7 @@ static void is_refused(uint32_t code, const char *reason)
 	msgpack_zone_destroy(&zone);
 }
 
-static void another_version_is_refused_with_a_reason(void **state ATTR_UNUSED)
+static void another_version_is_refused_with_a_reason(void **)
 {
 	rpc_pair_start(&f.pair, &service);
 	raw_connect();
@@ -422,7 +419,7 @@ static void another_version_is_refused_with_a_reason(void **state ATTR_UNUSED)
 }
 
 /* Releases up to 0.9.0 have only version 1, and refuse a higher `oldest`. */
-static void version_1_is_accepted_and_offered(void **state ATTR_UNUSED)
+static void version_1_is_accepted_and_offered(void **)
 {
 	msgpack_zone *zone = msgpack_zone_new(256);
 	uint32_t header, payload;
@@ -442,7 +439,7 @@ static void version_1_is_accepted_and_offered(void **state ATTR_UNUSED)
 }
 
 /* Even from the server's own user. */
-static void a_hello_without_tls_is_refused(void **state ATTR_UNUSED)
+static void a_hello_without_tls_is_refused(void **)
 {
 	uint8_t hello[CONN_HELLO_MAX];
 	const size_t len = make_hello(hello);
@@ -497,8 +494,7 @@ static void strangers_leave_room_for_who_has_the_key(void **state)
 			t->ops->close(strangers[i].connection);
 }
 
-static void noise_before_the_hello_ends_that_connection(
-	void **state ATTR_UNUSED)
+static void noise_before_the_hello_ends_that_connection(void **)
 {
 	static const struct {
 		const char *bytes;
@@ -667,21 +663,21 @@ static void assert_long_replies_have(uint64_t flags)
 	assert_int_equal(reply_flags(hello, len, 100), 0);
 }
 
-static void long_replies_are_compressed_over_tcp(void **state ATTR_UNUSED)
+static void long_replies_are_compressed_over_tcp(void **)
 {
 	strcpy(f.pair.address, "worker:1");
 	assert_long_replies_have(FRAME_COMPRESSED);
 }
 
-static void local_replies_are_not_compressed(void **state ATTR_UNUSED)
+static void local_replies_are_not_compressed(void **)
 {
 	assert_long_replies_have(0);
 }
 
 /* ---- a raw server ---- */
 
-static void on_accepted(void *owner ATTR_UNUSED, struct connection *c,
-			const struct peer_credentials *peer ATTR_UNUSED)
+static void on_accepted(void *, struct connection *c,
+			const struct peer_credentials *)
 {
 	f.raw.connection = c;
 	f.pair.server_loop->transport->ops->start(c, &raw_events, &f.raw);

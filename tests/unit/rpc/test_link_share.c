@@ -38,7 +38,7 @@ void tcp_flow_limit(int fd, uint64_t rate)
 	flows[fd].limit = rate;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	loop = sim_new();
 	link_share_init(&share, loop);
@@ -47,7 +47,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	while (n_flows)
 		link_flow_close(&flows[--n_flows].flow);
@@ -103,7 +103,7 @@ static void starve_a_newcomer(void)
 	run(1000);
 }
 
-static void an_unsaturated_link_is_hardly_sampled(void **state ATTR_UNUSED)
+static void an_unsaturated_link_is_hardly_sampled(void **)
 {
 	add_flows(FLOWS - 1, RATE);
 	add_flows(1, RATE / 100);
@@ -117,7 +117,7 @@ static void an_unsaturated_link_is_hardly_sampled(void **state ATTR_UNUSED)
 	assert_true(list_empty(&share.tick.link));
 }
 
-static void a_long_distance_link_is_not_limited(void **state ATTR_UNUSED)
+static void a_long_distance_link_is_not_limited(void **)
 {
 	add_flows(READERS, RATE);
 	add_flows(1, RATE / 100);
@@ -127,7 +127,7 @@ static void a_long_distance_link_is_not_limited(void **state ATTR_UNUSED)
 	assert_int_equal(n_limits, 0);
 }
 
-static void equal_shares_are_not_limited(void **state ATTR_UNUSED)
+static void equal_shares_are_not_limited(void **)
 {
 	add_flows(READERS, RATE);
 	add_flows(READERS, RATE * 2 / 3);
@@ -135,8 +135,7 @@ static void equal_shares_are_not_limited(void **state ATTR_UNUSED)
 	assert_int_equal(n_limits, 0);
 }
 
-static void flows_that_are_slow_by_themselves_limit_nobody(
-	void **state ATTR_UNUSED)
+static void flows_that_are_slow_by_themselves_limit_nobody(void **)
 {
 	add_flows(2, RATE / 100);
 	flows[0].state.queued = 0; /* a slow receiver */
@@ -146,7 +145,7 @@ static void flows_that_are_slow_by_themselves_limit_nobody(
 	assert_int_equal(n_limits, 0);
 }
 
-static void readers_make_room_for_a_starved_flow(void **state ATTR_UNUSED)
+static void readers_make_room_for_a_starved_flow(void **)
 {
 	starve_a_newcomer();
 	for (unsigned i = 0; i < READERS; i++)
@@ -159,7 +158,7 @@ static void readers_make_room_for_a_starved_flow(void **state ATTR_UNUSED)
 		assert_int_equal(flows[i].limit, 0);
 }
 
-static void a_reader_keeps_half_of_its_rate(void **state ATTR_UNUSED)
+static void a_reader_keeps_half_of_its_rate(void **)
 {
 	add_flows(1, RATE);
 	add_flows(20, RATE / 100);
@@ -167,7 +166,7 @@ static void a_reader_keeps_half_of_its_rate(void **state ATTR_UNUSED)
 	assert_in_range(flows[0].limit, RATE / 2, RATE * 2 / 3);
 }
 
-static void slow_flows_do_not_lower_the_limit(void **state ATTR_UNUSED)
+static void slow_flows_do_not_lower_the_limit(void **)
 {
 	add_flows(100, RATE / 1000);
 	for (unsigned i = 0; i < n_flows; i++)
@@ -176,14 +175,14 @@ static void slow_flows_do_not_lower_the_limit(void **state ATTR_UNUSED)
 	assert_in_range(flows[100].limit, RATE * 2 / 3, RATE * 8 / 9);
 }
 
-static void pacing_that_does_not_help_is_rare(void **state ATTR_UNUSED)
+static void pacing_that_does_not_help_is_rare(void **)
 {
 	starve_a_newcomer();
 	assert_in_range(run(LINK_SHARE_BACKOFF_MS), 1, LINK_SHARE_PACING_MS);
 	assert_in_range(run(LINK_SHARE_BACKOFF_MS), 1, LINK_SHARE_PACING_MS);
 }
 
-static void limits_end_with_the_starved_connection(void **state ATTR_UNUSED)
+static void limits_end_with_the_starved_connection(void **)
 {
 	starve_a_newcomer();
 	link_flow_close(&flows[--n_flows].flow);

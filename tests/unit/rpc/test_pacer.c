@@ -25,7 +25,7 @@ static struct fixture {
 	int finished;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&f, 0, sizeof(f));
 	f.loop = loop_uv_new();
@@ -34,7 +34,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	pacer_stop_threads(f.pacer);
 	pacer_free(f.pacer);
@@ -73,7 +73,7 @@ static void run_until(int finished)
 		loop_uv_run_once(f.loop);
 }
 
-static void a_turn_runs_only_a_slice_of_the_backlog(void **state ATTR_UNUSED)
+static void a_turn_runs_only_a_slice_of_the_backlog(void **)
 {
 	for (int i = 0; i < JOBS; i++)
 		submit(i, PACER_NEW);
@@ -85,7 +85,7 @@ static void a_turn_runs_only_a_slice_of_the_backlog(void **state ATTR_UNUSED)
 		assert_true(f.jobs[i].ran_on_loop);
 }
 
-static void masters_and_started_handshakes_go_first(void **state ATTR_UNUSED)
+static void masters_and_started_handshakes_go_first(void **)
 {
 	submit(0, PACER_NEW);
 	submit(1, PACER_NEW);
@@ -100,7 +100,7 @@ static void masters_and_started_handshakes_go_first(void **state ATTR_UNUSED)
 	assert_false(pacer_cancel(&f.jobs[1].job));
 }
 
-static void threads_take_over_a_backlog(void **state ATTR_UNUSED)
+static void threads_take_over_a_backlog(void **)
 {
 	cpu_set_t cpus;
 

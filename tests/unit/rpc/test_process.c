@@ -30,15 +30,14 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	rpc_pair_close(&f.pair);
 	log_set_level(LOG_LEVEL_INFO);
 	return 0;
 }
 
-static void on_metrics(struct rpc_pending *p ATTR_UNUSED, int code,
-		       const void *reply)
+static void on_metrics(struct rpc_pending *, int code, const void *reply)
 {
 	const struct metrics_reply *r = reply;
 
@@ -47,7 +46,7 @@ static void on_metrics(struct rpc_pending *p ATTR_UNUSED, int code,
 	f.done++;
 }
 
-static void metrics_are_what_the_process_counts(void **state ATTR_UNUSED)
+static void metrics_are_what_the_process_counts(void **)
 {
 	const struct metrics_request req = { .all = true };
 	char *text = metrics_text();
@@ -91,7 +90,7 @@ static const char *levels_after(const char *module, const char *level)
 	return f.text;
 }
 
-static void levels_are_told_and_changed(void **state ATTR_UNUSED)
+static void levels_are_told_and_changed(void **)
 {
 	assert_string_equal(levels_after("", ""), "=info ");
 	assert_string_equal(levels_after("", "error"), "=error ");
@@ -104,7 +103,7 @@ static void levels_are_told_and_changed(void **state ATTR_UNUSED)
 	assert_string_equal(levels_after("", "error"), "=error ");
 }
 
-static void what_is_no_level_or_module_is_refused(void **state ATTR_UNUSED)
+static void what_is_no_level_or_module_is_refused(void **)
 {
 	levels_after("", "loud");
 	assert_int_equal(f.code, -EINVAL);
@@ -116,8 +115,7 @@ static void what_is_no_level_or_module_is_refused(void **state ATTR_UNUSED)
 	assert_string_equal(levels_after("", ""), "=info ");
 }
 
-static void on_lines(struct rpc_pending *p ATTR_UNUSED, int code,
-		     const void *reply)
+static void on_lines(struct rpc_pending *, int code, const void *reply)
 {
 	const struct log_lines_reply *r = reply;
 	size_t i, n = 0;
@@ -130,7 +128,7 @@ static void on_lines(struct rpc_pending *p ATTR_UNUSED, int code,
 	f.done++;
 }
 
-static void the_last_lines_of_the_log_are_told(void **state ATTR_UNUSED)
+static void the_last_lines_of_the_log_are_told(void **)
 {
 	const struct log_lines_request req = { .limit = 2 };
 	int i;
@@ -146,8 +144,7 @@ static void the_last_lines_of_the_log_are_told(void **state ATTR_UNUSED)
 	assert_string_equal(strstr(f.text, " n=3"), " n=3>");
 }
 
-static void on_settings(struct rpc_pending *p ATTR_UNUSED, int code,
-			const void *reply)
+static void on_settings(struct rpc_pending *, int code, const void *reply)
 {
 	const struct settings_reply *r = reply;
 	const struct key_setting *s;
@@ -164,7 +161,7 @@ static void on_settings(struct rpc_pending *p ATTR_UNUSED, int code,
 	f.done++;
 }
 
-static void the_configuration_is_told_with_its_sources(void **state ATTR_UNUSED)
+static void the_configuration_is_told_with_its_sources(void **)
 {
 	const char *sets[] = { "log.format=json", NULL };
 	const struct settings_request req = { .all = true };
@@ -182,14 +179,13 @@ static void the_configuration_is_told_with_its_sources(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.text, "<log.level|info|default>"));
 }
 
-static void on_other(struct rpc_pending *p ATTR_UNUSED, int code,
-		     const void *reply ATTR_UNUSED)
+static void on_other(struct rpc_pending *, int code, const void *)
 {
 	f.code = code;
 	f.done++;
 }
 
-static void other_calls_are_refused(void **state ATTR_UNUSED)
+static void other_calls_are_refused(void **)
 {
 	const struct stat_request req = { .refresh = true };
 

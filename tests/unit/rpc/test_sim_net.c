@@ -55,13 +55,13 @@ static void end(void)
 	sim_free(f.b);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	begin(1);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	end();
 	return 0;
@@ -101,8 +101,8 @@ static const struct connection_events events = {
 	.closed = side_closed,
 };
 
-static void on_accepted(void *owner ATTR_UNUSED, struct connection *c,
-			const struct peer_credentials *peer ATTR_UNUSED)
+static void on_accepted(void *, struct connection *c,
+			const struct peer_credentials *)
 {
 	f.server.connection = c;
 	f.b->transport->ops->start(c, &events, &f.server);
@@ -134,7 +134,7 @@ static void meet(void)
 	assert_int_equal(f.accepted, 1);
 }
 
-static void on_sent(struct connection_write *w, int code ATTR_UNUSED)
+static void on_sent(struct connection_write *w, int)
 {
 	f.sent++;
 	free(w);
@@ -171,7 +171,7 @@ static void talk(void)
 	sim_run(f.a, 1000);
 }
 
-static void bytes_come_whole_and_in_order(void **state ATTR_UNUSED)
+static void bytes_come_whole_and_in_order(void **)
 {
 	int i;
 
@@ -184,7 +184,7 @@ static void bytes_come_whole_and_in_order(void **state ATTR_UNUSED)
 		assert_true(f.server.at_ms[i] >= f.server.at_ms[i - 1]);
 }
 
-static void the_same_seed_gives_the_same_run(void **state ATTR_UNUSED)
+static void the_same_seed_gives_the_same_run(void **)
 {
 	static struct side first;
 
@@ -202,7 +202,7 @@ static void the_same_seed_gives_the_same_run(void **state ATTR_UNUSED)
 	assert_memory_not_equal(f.server.len, first.len, sizeof(first.len));
 }
 
-static void nobody_listening_refuses(void **state ATTR_UNUSED)
+static void nobody_listening_refuses(void **)
 {
 	connect_to("host:1");
 	assert_int_equal(f.client.closed, 0);
@@ -211,7 +211,7 @@ static void nobody_listening_refuses(void **state ATTR_UNUSED)
 	assert_int_equal(f.client.code, -ECONNREFUSED);
 }
 
-static void what_is_parted_waits(void **state ATTR_UNUSED)
+static void what_is_parted_waits(void **)
 {
 	meet();
 	sim_net_part(f.net, f.a, f.b, true);
@@ -224,7 +224,7 @@ static void what_is_parted_waits(void **state ATTR_UNUSED)
 	assert_int_equal(f.server.n, 5);
 }
 
-static void a_connect_waits_for_the_parted_too(void **state ATTR_UNUSED)
+static void a_connect_waits_for_the_parted_too(void **)
 {
 	listen_on("host:0");
 	sim_net_part(f.net, f.a, f.b, true);
@@ -238,7 +238,7 @@ static void a_connect_waits_for_the_parted_too(void **state ATTR_UNUSED)
 	assert_int_equal(f.server.n, 5);
 }
 
-static void a_cut_reaches_both_ends(void **state ATTR_UNUSED)
+static void a_cut_reaches_both_ends(void **)
 {
 	meet();
 	sim_net_cut(f.net, f.a, f.b);
@@ -253,7 +253,7 @@ static void a_cut_reaches_both_ends(void **state ATTR_UNUSED)
 	assert_int_equal(f.accepted, 2);
 }
 
-static void bad_luck_cuts_some_writes(void **state ATTR_UNUSED)
+static void bad_luck_cuts_some_writes(void **)
 {
 	const struct sim_net_faults faults = { 1, 1, 200000 };
 	int i, cuts = 0;
@@ -276,7 +276,7 @@ static void bad_luck_cuts_some_writes(void **state ATTR_UNUSED)
 	assert_in_range(cuts, 20, 60);
 }
 
-static void who_crashed_is_gone_for_all(void **state ATTR_UNUSED)
+static void who_crashed_is_gone_for_all(void **)
 {
 	meet();
 	sim_net_crash(f.net, f.b);
@@ -291,8 +291,7 @@ static void who_crashed_is_gone_for_all(void **state ATTR_UNUSED)
 	assert_int_equal(f.client.code, -ECONNREFUSED);
 }
 
-static void loops_on_one_clock_run_in_the_order_of_time(
-	void **state ATTR_UNUSED)
+static void loops_on_one_clock_run_in_the_order_of_time(void **)
 {
 	meet();
 	say("x", 1);

@@ -60,8 +60,7 @@ static struct fixture {
 
 /* ---- the two ends ---- */
 
-static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_read(void *, struct rpc_call *call, const void *request)
 {
 	const struct read_request *req = request;
 	const struct read_reply reply = { 0 };
@@ -102,7 +101,7 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	rpc_pair_close(&f.pair);
 	while (f.n_credentials)
@@ -111,7 +110,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_lost(void *owner ATTR_UNUSED)
+static void on_lost(void *)
 {
 	f.lost++;
 }
@@ -122,8 +121,7 @@ static void start(void)
 	rpc_client_on_lost(f.pair.client, on_lost, NULL);
 }
 
-static void on_done(struct rpc_pending *p ATTR_UNUSED, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct rpc_pending *, int code, const void *)
 {
 	f.code = code;
 	f.done++;
@@ -228,12 +226,12 @@ static void *half_room(void *owner, size_t *len)
 	return h->seen + h->n;
 }
 
-static void half_sent(struct connection_write *w, int code ATTR_UNUSED)
+static void half_sent(struct connection_write *w, int)
 {
 	free(w);
 }
 
-static void half_received(void *owner, size_t len, int fd ATTR_UNUSED)
+static void half_received(void *owner, size_t len, int)
 {
 	struct half *h = owner;
 	struct connection_write *w;
@@ -252,7 +250,7 @@ static void half_received(void *owner, size_t len, int fd ATTR_UNUSED)
 	f.pair.client_loop->transport->ops->write(other_half(h)->from, w);
 }
 
-static void half_closed(void *owner, int code ATTR_UNUSED)
+static void half_closed(void *owner, int)
 {
 	struct half *h = owner;
 
@@ -261,8 +259,8 @@ static void half_closed(void *owner, int code ATTR_UNUSED)
 		f.pair.client_loop->transport->ops->close(other_half(h)->from);
 }
 
-static void relay_accepted(void *owner ATTR_UNUSED, struct connection *c,
-			   const struct peer_credentials *peer ATTR_UNUSED)
+static void relay_accepted(void *, struct connection *c,
+			   const struct peer_credentials *)
 {
 	static const struct connection_events events = {
 		.room = half_room,
@@ -343,7 +341,7 @@ static size_t flip_a_bit(struct half *h, size_t len)
 
 /* ---- encryption ---- */
 
-static void only_clear_payloads_are_readable(void **state ATTR_UNUSED)
+static void only_clear_payloads_are_readable(void **)
 {
 	start_with_relay();
 	assert_reads();
@@ -356,7 +354,7 @@ static void only_clear_payloads_are_readable(void **state ATTR_UNUSED)
 	assert_int_equal(relay_saw(CONTENT), f.pair.server_me.clear_payloads);
 }
 
-static void a_changed_record_breaks_the_connection(void **state ATTR_UNUSED)
+static void a_changed_record_breaks_the_connection(void **)
 {
 	f.down.change = flip_a_bit;
 	start_with_relay();
@@ -365,7 +363,7 @@ static void a_changed_record_breaks_the_connection(void **state ATTR_UNUSED)
 }
 
 /* The next reply must not take the place of the missing bytes. */
-static void a_file_that_shrinks_breaks_the_connection(void **state ATTR_UNUSED)
+static void a_file_that_shrinks_breaks_the_connection(void **)
 {
 	struct rpc_pending next = { 0 };
 
@@ -381,12 +379,12 @@ static void a_file_that_shrinks_breaks_the_connection(void **state ATTR_UNUSED)
 	assert_int_equal(next.err.code, -ECONNRESET);
 }
 
-static void cancel_read(struct rpc_pending *p, size_t got ATTR_UNUSED)
+static void cancel_read(struct rpc_pending *p, size_t)
 {
 	rpc_cancel(p);
 }
 
-static void a_cancelled_payload_is_skipped(void **state ATTR_UNUSED)
+static void a_cancelled_payload_is_skipped(void **)
 {
 	start();
 	f.call = (struct rpc_pending){ .data = f.got,
@@ -400,7 +398,7 @@ static void a_cancelled_payload_is_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(f.lost, 0);
 }
 
-static void keys_are_updated(void **state ATTR_UNUSED)
+static void keys_are_updated(void **)
 {
 	const uint64_t limit = tls_stream_rekey_records;
 	size_t before, plain;
@@ -420,7 +418,7 @@ static void keys_are_updated(void **state ATTR_UNUSED)
 /* The server stops reading at 4,096 calls.  The last calls fill more than one
  * record, but the socket is emptied at once, so only the TLS stream has them.
  */
-static void buffered_calls_are_read_after_a_pause(void **state ATTR_UNUSED)
+static void buffered_calls_are_read_after_a_pause(void **)
 {
 	struct rpc_pending *calls = mem_array(MANY, sizeof(*calls));
 	const int early = 4090, n = early + 1200;
@@ -445,7 +443,7 @@ static void buffered_calls_are_read_after_a_pause(void **state ATTR_UNUSED)
 	free(calls);
 }
 
-static void a_forked_child_leaves_the_connection_alone(void **state ATTR_UNUSED)
+static void a_forked_child_leaves_the_connection_alone(void **)
 {
 	size_t before;
 	pid_t child;
@@ -490,7 +488,7 @@ static void connections_outlive_the_cleanup_of_openssl(void **state)
 
 /* ---- negotiation ---- */
 
-static void a_client_without_tls_is_refused(void **state ATTR_UNUSED)
+static void a_client_without_tls_is_refused(void **)
 {
 	f.up.change = strip_tls;
 	start_with_relay();
@@ -498,7 +496,7 @@ static void a_client_without_tls_is_refused(void **state ATTR_UNUSED)
 			      "0.2.0 or older, which has no TLS: upgrade it");
 }
 
-static void a_server_without_tls_is_refused(void **state ATTR_UNUSED)
+static void a_server_without_tls_is_refused(void **)
 {
 	f.down.change = strip_tls;
 	start_with_relay();
@@ -506,28 +504,28 @@ static void a_server_without_tls_is_refused(void **state ATTR_UNUSED)
 			      "has no TLS: upgrade it");
 }
 
-static void a_server_refuses_clear_text_before_tls(void **state ATTR_UNUSED)
+static void a_server_refuses_clear_text_before_tls(void **)
 {
 	f.up.change = append_ping;
 	start_with_relay();
 	assert_fails(-EPROTO, "refused this client: clear text follows");
 }
 
-static void a_client_refuses_clear_text_before_tls(void **state ATTR_UNUSED)
+static void a_client_refuses_clear_text_before_tls(void **)
 {
 	f.down.change = append_ping;
 	start_with_relay();
 	assert_fails(-EPROTO, "clear text follows");
 }
 
-static void tcp_cannot_be_relayed_to_a_unix_socket(void **state ATTR_UNUSED)
+static void tcp_cannot_be_relayed_to_a_unix_socket(void **)
 {
 	enroll(&f.pair.client_me, PRINCIPAL_CLIENT);
 	start_with_relay();
 	assert_fails(-EPROTO, "relayed between TCP and a unix socket");
 }
 
-static size_t replace_by_refusal(struct half *h, size_t len ATTR_UNUSED)
+static size_t replace_by_refusal(struct half *h, size_t)
 {
 	static const uint8_t refusal[] = {
 		0, 0,    0,           9, 0,    0,    0,  0, 0x95, FRAME_REFUSED,
@@ -538,7 +536,7 @@ static size_t replace_by_refusal(struct half *h, size_t len ATTR_UNUSED)
 	return sizeof(refusal);
 }
 
-static void a_revocation_in_clear_text_is_not_believed(void **state ATTR_UNUSED)
+static void a_revocation_in_clear_text_is_not_believed(void **)
 {
 	f.down.change = replace_by_refusal;
 	start_with_relay();
@@ -555,7 +553,7 @@ static void on_drained(void *owner)
 	++*(int *)owner;
 }
 
-static void a_stalled_handshake_does_not_delay_a_stop(void **state ATTR_UNUSED)
+static void a_stalled_handshake_does_not_delay_a_stop(void **)
 {
 	int drained = 0;
 
@@ -571,7 +569,7 @@ static void a_stalled_handshake_does_not_delay_a_stop(void **state ATTR_UNUSED)
 
 /* ---- principals ---- */
 
-static void another_cluster_key_is_refused(void **state ATTR_UNUSED)
+static void another_cluster_key_is_refused(void **)
 {
 	static const uint8_t key[SECRET_KEY_LEN] = { 1 };
 	struct credential *c;
@@ -600,7 +598,7 @@ static void a_client_has_the_rights_of_its_certificate(void **state)
 	close(f.call.fd);
 }
 
-static void a_worker_cannot_act_as_a_master(void **state ATTR_UNUSED)
+static void a_worker_cannot_act_as_a_master(void **)
 {
 	enroll(&f.pair.server_me, PRINCIPAL_WORKER);
 	f.pair.server_me.role = RPC_MASTER;
@@ -609,7 +607,7 @@ static void a_worker_cannot_act_as_a_master(void **state ATTR_UNUSED)
 	assert_fails(-ENXIO, "has the role worker, so it may not act as a");
 }
 
-static void a_client_cannot_act_as_a_server(void **state ATTR_UNUSED)
+static void a_client_cannot_act_as_a_server(void **)
 {
 	enroll(&f.pair.server_me, PRINCIPAL_CLIENT);
 	start();
@@ -618,7 +616,7 @@ static void a_client_cannot_act_as_a_server(void **state ATTR_UNUSED)
 	assert_fails(-ENXIO, "has the role client");
 }
 
-static void a_server_drops_a_revoked_client(void **state ATTR_UNUSED)
+static void a_server_drops_a_revoked_client(void **)
 {
 	enroll(&f.pair.client_me, PRINCIPAL_CLIENT);
 	start();
@@ -634,7 +632,7 @@ static void a_server_drops_a_revoked_client(void **state ATTR_UNUSED)
 }
 
 /* The code lets a read move on to another worker. */
-static void a_client_drops_a_revoked_worker(void **state ATTR_UNUSED)
+static void a_client_drops_a_revoked_worker(void **)
 {
 	enroll(&f.pair.server_me, PRINCIPAL_WORKER);
 	start();
@@ -645,7 +643,7 @@ static void a_client_drops_a_revoked_worker(void **state ATTR_UNUSED)
 	assert_fails(-ENXIO, "was revoked");
 }
 
-static void a_missing_certificate_is_no_refusal(void **state ATTR_UNUSED)
+static void a_missing_certificate_is_no_refusal(void **)
 {
 	use(&f.pair.server_me, credential_new());
 	use(&f.pair.client_me, credential_new());
@@ -660,11 +658,9 @@ static void a_missing_certificate_is_no_refusal(void **state ATTR_UNUSED)
 
 /* ---- pre-shared keys ---- */
 
-static enum credential_psk_kind find_psk(void *owner ATTR_UNUSED,
-					 const char *name,
+static enum credential_psk_kind find_psk(void *, const char *name,
 					 uint8_t psk[SECRET_KEY_LEN],
-					 struct principal *p,
-					 msgpack_zone *zone ATTR_UNUSED,
+					 struct principal *p, msgpack_zone *,
 					 struct err *refusal)
 {
 	memset(psk, 5, SECRET_KEY_LEN);
@@ -685,26 +681,26 @@ static void start_with_psk(const char *name, uint8_t byte)
 	start();
 }
 
-static void a_pre_shared_key_lets_a_client_enroll(void **state ATTR_UNUSED)
+static void a_pre_shared_key_lets_a_client_enroll(void **)
 {
 	start_with_psk("token", 5);
 	assert_reads();
 	assert_int_equal(f.principal, PRINCIPAL_ENROLLING);
 }
 
-static void a_wrong_pre_shared_key_is_refused(void **state ATTR_UNUSED)
+static void a_wrong_pre_shared_key_is_refused(void **)
 {
 	start_with_psk("token", 6);
 	assert_fails(-EACCES, "is wrong");
 }
 
-static void an_unknown_pre_shared_key_is_refused(void **state ATTR_UNUSED)
+static void an_unknown_pre_shared_key_is_refused(void **)
 {
 	start_with_psk("unknown", 5);
 	assert_fails(-EACCES, "");
 }
 
-static void an_expired_pre_shared_key_is_explained(void **state ATTR_UNUSED)
+static void an_expired_pre_shared_key_is_explained(void **)
 {
 	start_with_psk("expired", 5);
 	assert_fails(-EACCES, "refused this client: the token has expired");
@@ -722,7 +718,7 @@ static void connect_many(struct rpc_client **clients, struct rpc_pending *calls)
 	}
 }
 
-static void many_clients_connect_at_once(void **state ATTR_UNUSED)
+static void many_clients_connect_at_once(void **)
 {
 	static struct rpc_pending calls[STORM];
 	struct rpc_client *clients[STORM];

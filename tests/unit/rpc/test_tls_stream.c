@@ -24,8 +24,7 @@ static struct pair {
 static uint8_t data[TLS_STREAM_CHUNK + PAIRS];
 static unsigned record_buffers; /* allocated by OpenSSL */
 
-static void *counting_malloc(size_t len, const char *file ATTR_UNUSED,
-			     int line ATTR_UNUSED)
+static void *counting_malloc(size_t len, const char *, int)
 {
 	record_buffers += len >= TLS_STREAM_RECORD;
 	return malloc(len);
@@ -48,7 +47,7 @@ static void pair_open(struct pair *p)
 	assert_int_equal(rv, 0);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const uint8_t key[SECRET_KEY_LEN] = { 1 };
 
@@ -62,7 +61,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	for (int i = 0; i < 2 * PAIRS; i++) {
 		tls_stream_free(pairs[i / 2].end[i % 2]);
@@ -102,7 +101,7 @@ static size_t heap_bytes(void)
 	return m.uordblks + m.hblkhd;
 }
 
-static void a_burst_of_records_shares_a_buffer(void **state ATTR_UNUSED)
+static void a_burst_of_records_shares_a_buffer(void **)
 {
 	assert_int_equal(pair_send(0, TLS_STREAM_CHUNK), 0);
 	record_buffers = 0;
@@ -110,7 +109,7 @@ static void a_burst_of_records_shares_a_buffer(void **state ATTR_UNUSED)
 	assert_in_range(record_buffers, 0, 1);
 }
 
-static void streams_hold_buffers_only_while_busy(void **state ATTR_UNUSED)
+static void streams_hold_buffers_only_while_busy(void **)
 {
 	size_t before;
 
@@ -128,7 +127,7 @@ static void streams_hold_buffers_only_while_busy(void **state ATTR_UNUSED)
 	assert_in_range(heap_bytes(), 0, before + PAIRS * 2000);
 }
 
-static void a_stalled_peer_holds_only_its_bytes(void **state ATTR_UNUSED)
+static void a_stalled_peer_holds_only_its_bytes(void **)
 {
 	const size_t before = heap_bytes();
 	int sent[PAIRS] = { 0 };

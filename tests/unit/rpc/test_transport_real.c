@@ -39,7 +39,7 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&f, 0, sizeof(f));
 	f.loop = loop_uv_new();
@@ -53,7 +53,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	transport_real_close(f.loop);
 	loop_uv_free(f.loop);
@@ -119,7 +119,7 @@ static void connect_to(const char *address)
 }
 
 /* It may fire before the loop waits, which must not wait then. */
-static void on_tick(struct timer *t ATTR_UNUSED)
+static void on_tick(struct timer *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -145,7 +145,7 @@ static void meet(const char *address)
 	run_until(&f.accepted, 1);
 }
 
-static void on_sent(struct connection_write *w ATTR_UNUSED, int code)
+static void on_sent(struct connection_write *, int code)
 {
 	assert_int_equal(code, 0);
 	f.sent++;
@@ -195,14 +195,14 @@ static void send_bulk(const char *address)
 	free(bytes);
 }
 
-static void bulk_goes_over_tcp(void **state ATTR_UNUSED)
+static void bulk_goes_over_tcp(void **)
 {
 	send_bulk("127.0.0.1:0");
 	assert_false(f.peer.local);
 	assert_memory_equal(f.peer.address, "127.0.0.1:", 10);
 }
 
-static void bulk_goes_over_a_unix_socket(void **state ATTR_UNUSED)
+static void bulk_goes_over_a_unix_socket(void **)
 {
 	char address[4096];
 
@@ -213,7 +213,7 @@ static void bulk_goes_over_a_unix_socket(void **state ATTR_UNUSED)
 	assert_int_equal(f.peer.pid, getpid());
 }
 
-static void a_host_name_is_looked_up(void **state ATTR_UNUSED)
+static void a_host_name_is_looked_up(void **)
 {
 	char *port, address[64];
 
@@ -224,7 +224,7 @@ static void a_host_name_is_looked_up(void **state ATTR_UNUSED)
 	run_until(&f.accepted, 1);
 }
 
-static void a_port_of_zero_is_chosen_by_the_kernel(void **state ATTR_UNUSED)
+static void a_port_of_zero_is_chosen_by_the_kernel(void **)
 {
 	assert_int_equal(listen_on("127.0.0.1:0"), 0);
 	assert_memory_equal(f.bound, "127.0.0.1:", 10);
@@ -232,7 +232,7 @@ static void a_port_of_zero_is_chosen_by_the_kernel(void **state ATTR_UNUSED)
 	assert_int_equal(listen_on("[::1]:0") == 0 || f.err.code < 0, 1);
 }
 
-static void what_is_no_address_is_refused(void **state ATTR_UNUSED)
+static void what_is_no_address_is_refused(void **)
 {
 	assert_int_equal(listen_on("nonsense"), -EINVAL);
 	assert_string_equal(f.err.msg, "listen on nonsense: \"nonsense\" is "
@@ -243,7 +243,7 @@ static void what_is_no_address_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(f.client.code, -EINVAL);
 }
 
-static void nobody_there_is_told_later(void **state ATTR_UNUSED)
+static void nobody_there_is_told_later(void **)
 {
 	char address[4096];
 
@@ -275,7 +275,7 @@ static void long_path(char *address, size_t size)
 	assert_true(strlen(address) > 200);
 }
 
-static void a_long_path_is_no_problem(void **state ATTR_UNUSED)
+static void a_long_path_is_no_problem(void **)
 {
 	char address[4096];
 
@@ -298,7 +298,7 @@ static void leave_stale(const char *path)
 	assert_int_equal(access(path, F_OK), 0);
 }
 
-static void a_stale_socket_file_is_replaced(void **state ATTR_UNUSED)
+static void a_stale_socket_file_is_replaced(void **)
 {
 	char address[100];
 
@@ -307,7 +307,7 @@ static void a_stale_socket_file_is_replaced(void **state ATTR_UNUSED)
 	meet(address);
 }
 
-static void one_that_somebody_listens_on_is_not(void **state ATTR_UNUSED)
+static void one_that_somebody_listens_on_is_not(void **)
 {
 	char address[100];
 
@@ -318,7 +318,7 @@ static void one_that_somebody_listens_on_is_not(void **state ATTR_UNUSED)
 	run_until(&f.accepted, 2); /* the second look for a listener is one */
 }
 
-static void a_file_that_is_no_socket_stays(void **state ATTR_UNUSED)
+static void a_file_that_is_no_socket_stays(void **)
 {
 	char address[100];
 
@@ -328,7 +328,7 @@ static void a_file_that_is_no_socket_stays(void **state ATTR_UNUSED)
 	assert_int_equal(access(address + 5, F_OK), 0);
 }
 
-static void a_descriptor_goes_with_its_bytes(void **state ATTR_UNUSED)
+static void a_descriptor_goes_with_its_bytes(void **)
 {
 	struct connection_write before, with, after;
 	char address[100], path[200], byte;
@@ -358,7 +358,7 @@ static void a_descriptor_goes_with_its_bytes(void **state ATTR_UNUSED)
 	close(fd);
 }
 
-static void who_has_no_room_is_not_read_from(void **state ATTR_UNUSED)
+static void who_has_no_room_is_not_read_from(void **)
 {
 	struct connection_write w = write_of("later", 5);
 	int i;
@@ -375,7 +375,7 @@ static void who_has_no_room_is_not_read_from(void **state ATTR_UNUSED)
 		turn();
 }
 
-static void the_other_end_closing_is_told(void **state ATTR_UNUSED)
+static void the_other_end_closing_is_told(void **)
 {
 	struct connection_write w = write_of("last words", 10);
 

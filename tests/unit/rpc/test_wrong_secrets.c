@@ -20,18 +20,15 @@ static struct fixture {
 	unsigned checked; /* attempts that were not told to retry */
 } f;
 
-static void serve_leader(void *role ATTR_UNUSED, struct rpc_call *call,
-			 const void *request ATTR_UNUSED)
+static void serve_leader(void *, struct rpc_call *call, const void *)
 {
 	rpc_reply(call, &(struct leader_reply){ 0 });
 }
 
-static enum credential_psk_kind find_psk(void *owner ATTR_UNUSED,
-					 const char *name,
+static enum credential_psk_kind find_psk(void *, const char *name,
 					 uint8_t psk[SECRET_KEY_LEN],
-					 struct principal *p,
-					 msgpack_zone *zone ATTR_UNUSED,
-					 struct err *refusal ATTR_UNUSED)
+					 struct principal *p, msgpack_zone *,
+					 struct err *)
 {
 	memset(psk, RIGHT, SECRET_KEY_LEN);
 	*p = (struct principal){ .role = PRINCIPAL_ENROLLING };
@@ -60,14 +57,13 @@ static int setup(void **state)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	rpc_pair_close(&f.pair);
 	return 0;
 }
 
-static void on_done(struct rpc_pending *p ATTR_UNUSED, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct rpc_pending *, int code, const void *)
 {
 	f.code = code;
 	f.checked += code != -EAGAIN;
@@ -119,7 +115,7 @@ static uint64_t allowed_since(uint64_t start_ms)
 	       (now_ms() - start_ms) / THROTTLE_ACCOUNT_INTERVAL_MS;
 }
 
-static void parallel_guesses_share_one_budget(void **state ATTR_UNUSED)
+static void parallel_guesses_share_one_budget(void **)
 {
 	const uint64_t start_ms = now_ms();
 
@@ -130,7 +126,7 @@ static void parallel_guesses_share_one_budget(void **state ATTR_UNUSED)
 	assert_int_equal(connect_as(&f.pair.client_me, 1), 0);
 }
 
-static void a_throttled_client_is_told_to_retry(void **state ATTR_UNUSED)
+static void a_throttled_client_is_told_to_retry(void **)
 {
 	int code = -EACCES;
 
@@ -143,7 +139,7 @@ static void a_throttled_client_is_told_to_retry(void **state ATTR_UNUSED)
 	assert_int_equal(code, 0);
 }
 
-static void unknown_names_do_not_lock_out_a_known_one(void **state ATTR_UNUSED)
+static void unknown_names_do_not_lock_out_a_known_one(void **)
 {
 	char name[32];
 	int i = 0;
@@ -158,13 +154,13 @@ static void unknown_names_do_not_lock_out_a_known_one(void **state ATTR_UNUSED)
 	assert_int_equal(connect_by_psk("ann", RIGHT, 1), 0);
 }
 
-static void a_strong_key_is_never_locked_out(void **state ATTR_UNUSED)
+static void a_strong_key_is_never_locked_out(void **)
 {
 	assert_int_equal(connect_by_psk("strong", WRONG, CROWD), -EACCES);
 	assert_int_equal(connect_by_psk("strong", RIGHT, 1), 0);
 }
 
-static void right_keys_are_never_throttled(void **state ATTR_UNUSED)
+static void right_keys_are_never_throttled(void **)
 {
 	assert_int_equal(connect_by_psk("ann", RIGHT, CROWD), 0);
 	assert_int_equal(f.checked, CROWD);
@@ -205,7 +201,7 @@ static int connect_with_foreign_certificate(void)
 	return code;
 }
 
-static void wrong_cluster_keys_are_refused_slowly(void **state ATTR_UNUSED)
+static void wrong_cluster_keys_are_refused_slowly(void **)
 {
 	const uint64_t start_ms = now_ms(), tries = THROTTLE_ACCOUNT_BURST + 2;
 

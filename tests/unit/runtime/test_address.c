@@ -16,13 +16,13 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	config_close(&f.c);
 	tempdir_remove(f.dir);
@@ -60,7 +60,7 @@ static void list_is(config_list list, const char *expected)
 	assert_string_equal(all, expected);
 }
 
-static void addresses_become_canonical(void **state ATTR_UNUSED)
+static void addresses_become_canonical(void **)
 {
 	static const char *const rows[][2] = {
 		{ "node1", "node1" },
@@ -89,7 +89,7 @@ static void addresses_become_canonical(void **state ATTR_UNUSED)
 	}
 }
 
-static void malformed_addresses_are_refused(void **state ATTR_UNUSED)
+static void malformed_addresses_are_refused(void **)
 {
 	static const char *const rows[] = {
 		"",       "7000",    "[",        "[]",       "[::1",
@@ -103,7 +103,7 @@ static void malformed_addresses_are_refused(void **state ATTR_UNUSED)
 			fail_msg("\"%s\" was accepted", rows[i]);
 }
 
-static void ipv6_needs_no_quotes_in_a_file(void **state ATTR_UNUSED)
+static void ipv6_needs_no_quotes_in_a_file(void **)
 {
 	static const char *const rows[][2] = {
 		{ "master.listen: [::1]:1\n", "[::1]:1" },
@@ -133,7 +133,7 @@ static void ipv6_needs_no_quotes_in_a_file(void **state ATTR_UNUSED)
 	list_is(f.c.worker_listen, "[::1]:7001");
 }
 
-static void unclear_ipv6_gets_one_message(void **state ATTR_UNUSED)
+static void unclear_ipv6_gets_one_message(void **)
 {
 	refuses("\nmaster.listen: fd00::1:7000\n",
 		":2: master.listen: \"fd00::1:7000\" is ambiguous: write "
@@ -143,7 +143,7 @@ static void unclear_ipv6_gets_one_message(void **state ATTR_UNUSED)
 	refuses("worker.http: [fd00::1]\n", "has no port");
 }
 
-static void advertised_addresses_must_be_usable(void **state ATTR_UNUSED)
+static void advertised_addresses_must_be_usable(void **)
 {
 	loads("worker.listen: ::\nworker.advertise: [a, b:1, fd00::1]\n");
 	list_is(f.c.worker_advertise, "a,b:1,[fd00::1]");

@@ -4,7 +4,7 @@
 
 #include "runtime/network/address_match.h"
 
-static void addresses_match_by_host_and_port(void **state ATTR_UNUSED)
+static void addresses_match_by_host_and_port(void **)
 {
 	static const struct {
 		const char *a, *b;

@@ -30,7 +30,7 @@ static struct fixture {
 	char path[512];
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make(),
 			      .written = metric_value(METRIC_audit_written),
@@ -44,7 +44,7 @@ static void close_log(void)
 	f.audit = NULL;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	close_log();
 	free(f.text);
@@ -126,7 +126,7 @@ static void wait_for_writer(void)
 	}
 }
 
-static void a_line_has_the_fields_of_its_event(void **state ATTR_UNUSED)
+static void a_line_has_the_fields_of_its_event(void **)
 {
 	const struct audit_event e = {
 		.via = "s3",
@@ -157,7 +157,7 @@ static void a_line_has_the_fields_of_its_event(void **state ATTR_UNUSED)
 	free(want);
 }
 
-static void names_are_text_whatever_they_contain(void **state ATTR_UNUSED)
+static void names_are_text_whatever_they_contain(void **)
 {
 	assert_string_equal(
 		line_of((struct audit_event){
@@ -166,7 +166,7 @@ static void names_are_text_whatever_they_contain(void **state ATTR_UNUSED)
 		"ff\\u2028\",\"result\":\"ok\",\"took_us\":0}\n");
 }
 
-static void endless_names_are_cut(void **state ATTR_UNUSED)
+static void endless_names_are_cut(void **)
 {
 	static char name[100000];
 
@@ -190,7 +190,7 @@ static void endless_names_are_cut(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.text, "\\u0001...\",\"result\""));
 }
 
-static void a_secret_in_place_of_a_name_is_not_kept(void **state ATTR_UNUSED)
+static void a_secret_in_place_of_a_name_is_not_kept(void **)
 {
 	assert_non_null(
 		strstr(line_of((struct audit_event){ .claimed = "ann" }),
@@ -202,7 +202,7 @@ static void a_secret_in_place_of_a_name_is_not_kept(void **state ATTR_UNUSED)
 		"\"claimed\":\"0123...\""));
 }
 
-static void lines_are_flushed_to_a_private_file(void **state ATTR_UNUSED)
+static void lines_are_flushed_to_a_private_file(void **)
 {
 	struct stat st;
 
@@ -216,7 +216,7 @@ static void lines_are_flushed_to_a_private_file(void **state ATTR_UNUSED)
 	assert_true(st.st_size > 1000);
 }
 
-static void rotation_loses_no_line(void **state ATTR_UNUSED)
+static void rotation_loses_no_line(void **)
 {
 	static const char *const names[] = { "audit/x.jsonl.2",
 					     "audit/x.jsonl.1",
@@ -250,7 +250,7 @@ static void rotation_loses_no_line(void **state ATTR_UNUSED)
 	assert_int_equal(next, f.events);
 }
 
-static void a_removed_file_is_recreated(void **state ATTR_UNUSED)
+static void a_removed_file_is_recreated(void **)
 {
 	open_log(NULL, NULL);
 	write_events(1);
@@ -262,7 +262,7 @@ static void a_removed_file_is_recreated(void **state ATTR_UNUSED)
 	assert_non_null(strstr(text_of("audit/x.jsonl"), "\"took_us\":1}\n"));
 }
 
-static void a_partial_last_line_is_terminated(void **state ATTR_UNUSED)
+static void a_partial_last_line_is_terminated(void **)
 {
 	assert_int_equal(mkdir(at("audit"), 0700), 0);
 	tempdir_file(f.dir, "audit/x.jsonl", "{\"ti");
@@ -272,7 +272,7 @@ static void a_partial_last_line_is_terminated(void **state ATTR_UNUSED)
 	assert_memory_equal(text_of("audit/x.jsonl"), "{\"ti\n{\"time\"", 12);
 }
 
-static void lines_lost_to_a_full_disk_are_reported(void **state ATTR_UNUSED)
+static void lines_lost_to_a_full_disk_are_reported(void **)
 {
 	struct rlimit before, small;
 	struct stat st;
@@ -297,7 +297,7 @@ static void lines_lost_to_a_full_disk_are_reported(void **state ATTR_UNUSED)
 }
 
 /* A pipe without a reader simulates a disk that hangs. */
-static void a_hung_disk_does_not_block_callers(void **state ATTR_UNUSED)
+static void a_hung_disk_does_not_block_callers(void **)
 {
 	static char bytes[1 << 16];
 	unsigned ms = 0;
@@ -318,8 +318,7 @@ static void a_hung_disk_does_not_block_callers(void **state ATTR_UNUSED)
 	assert_non_null(strstr(text_of("audit/x.jsonl"), "\"lost\""));
 }
 
-static void a_directory_that_cannot_be_written_is_warned_of(
-	void **state ATTR_UNUSED)
+static void a_directory_that_cannot_be_written_is_warned_of(void **)
 {
 	char *set = mem_printf("audit.dir=%s", tempdir_file(f.dir, "file", ""));
 
@@ -331,7 +330,7 @@ static void a_directory_that_cannot_be_written_is_warned_of(
 	assert_int_equal(lost(), 2);
 }
 
-static void the_level_none_has_no_log(void **state ATTR_UNUSED)
+static void the_level_none_has_no_log(void **)
 {
 	open_log("audit.level=none", NULL);
 	assert_null(f.audit);

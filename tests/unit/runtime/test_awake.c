@@ -30,7 +30,7 @@ static void on_fired(struct timer *t)
 	f.fired_ms = loop_now_ms(f.loop);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .loop = sim_new() };
 	awake_clock_init(&f.clock, f.loop);
@@ -38,14 +38,14 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	loop_timer_stop(&f.tick);
 	sim_free(f.loop);
 	return 0;
 }
 
-static void without_a_pause_a_timer_is_exact(void **state ATTR_UNUSED)
+static void without_a_pause_a_timer_is_exact(void **)
 {
 	sim_run(f.loop, 17);
 	awake_timer_start(&f.timer, &f.clock, 1000, on_fired);
@@ -54,7 +54,7 @@ static void without_a_pause_a_timer_is_exact(void **state ATTR_UNUSED)
 	assert_int_equal(awake_clock_ms(&f.clock), 2017);
 }
 
-static void a_pause_delays_a_timer_by_its_length(void **state ATTR_UNUSED)
+static void a_pause_delays_a_timer_by_its_length(void **)
 {
 	for (uint64_t pause_ms = 200; pause_ms < 5000; pause_ms += 333) {
 		const uint64_t due_ms = loop_now_ms(f.loop) + 1000 + pause_ms;
@@ -67,7 +67,7 @@ static void a_pause_delays_a_timer_by_its_length(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_loop_that_is_always_slow_makes_progress(void **state ATTR_UNUSED)
+static void a_loop_that_is_always_slow_makes_progress(void **)
 {
 	awake_timer_start(&f.timer, &f.clock, 1000, on_fired);
 	for (unsigned i = 0; i < 11; i++) {
@@ -77,7 +77,7 @@ static void a_loop_that_is_always_slow_makes_progress(void **state ATTR_UNUSED)
 	assert_in_range(f.fired_ms, 20000, 22000);
 }
 
-static void skipped_time_does_not_count(void **state ATTR_UNUSED)
+static void skipped_time_does_not_count(void **)
 {
 	awake_timer_start(&f.timer, &f.clock, 1000, on_fired);
 	f.skips = true;

@@ -17,14 +17,14 @@
 
 static struct loop *loop;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	loop = sim_new();
 	buffer_pool_start(loop, LIMIT);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	buffer_pool_stop();
 	sim_free(loop);
@@ -40,7 +40,7 @@ static void assert_spare(size_t bytes)
 			 WITH_ASAN ? 0 : bytes);
 }
 
-static void any_length_can_be_allocated(void **state ATTR_UNUSED)
+static void any_length_can_be_allocated(void **)
 {
 	const size_t page = (size_t)getpagesize();
 	size_t len;
@@ -60,7 +60,7 @@ static void any_length_can_be_allocated(void **state ATTR_UNUSED)
 	assert_int_equal(buffer_cost(4 * MIB), 4 * MIB);
 }
 
-static void buffers_are_reused_in_lifo_order(void **state ATTR_UNUSED)
+static void buffers_are_reused_in_lifo_order(void **)
 {
 	void *a = buffer_get(MIB), *b = buffer_get(MIB), *again;
 
@@ -71,7 +71,7 @@ static void buffers_are_reused_in_lifo_order(void **state ATTR_UNUSED)
 	buffer_put(again, MIB - 1000);
 }
 
-static void free_buffers_are_released_at_the_limit(void **state ATTR_UNUSED)
+static void free_buffers_are_released_at_the_limit(void **)
 {
 	void *all[12];
 	size_t i;
@@ -86,7 +86,7 @@ static void free_buffers_are_released_at_the_limit(void **state ATTR_UNUSED)
 	buffer_put(all[0], 3 * MIB);
 }
 
-static void idle_buffers_are_released(void **state ATTR_UNUSED)
+static void idle_buffers_are_released(void **)
 {
 	void *idle = buffer_get(MIB);
 	unsigned char present;
@@ -120,7 +120,7 @@ static void use_many(void *wrong)
 	}
 }
 
-static void threads_never_share_one(void **state ATTR_UNUSED)
+static void threads_never_share_one(void **)
 {
 	atomic_uint wrong = 0;
 

@@ -18,14 +18,14 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	f.file = tempdir_file(f.dir, "acached.conf", "");
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	unsetenv("ACACHED_WORKER_CAPACITY");
 	unsetenv("ACACHED_WORKER_CAPACTY");
@@ -77,7 +77,7 @@ static void refuses_set(const char *set, const char *words)
 	says(words);
 }
 
-static void nothing_given_is_every_default(void **state ATTR_UNUSED)
+static void nothing_given_is_every_default(void **)
 {
 	loads();
 	assert_string_equal(f.c.state_dir, "");
@@ -92,7 +92,7 @@ static void nothing_given_is_every_default(void **state ATTR_UNUSED)
 	assert_string_equal(f.c.sources[CONFIG_AT_log_level].where, "default");
 }
 
-static void keys_may_be_nested_dotted_or_both(void **state ATTR_UNUSED)
+static void keys_may_be_nested_dotted_or_both(void **)
 {
 	write_file("worker:\n  capacity: 3G\n  evictor: lru\n"
 		   "log.level: debug\nmaster:\n  negative-ttl: 2m\n");
@@ -104,7 +104,7 @@ static void keys_may_be_nested_dotted_or_both(void **state ATTR_UNUSED)
 	assert_int_equal(f.c.master_negative_ttl, 120000);
 }
 
-static void an_empty_file_is_a_file(void **state ATTR_UNUSED)
+static void an_empty_file_is_a_file(void **)
 {
 	write_file("# nothing\n\n");
 	loads();
@@ -112,7 +112,7 @@ static void an_empty_file_is_a_file(void **state ATTR_UNUSED)
 	loads();
 }
 
-static void the_later_source_wins(void **state ATTR_UNUSED)
+static void the_later_source_wins(void **)
 {
 	write_file("worker.capacity: 1G\n");
 	loads();
@@ -127,7 +127,7 @@ static void the_later_source_wins(void **state ATTR_UNUSED)
 	assert_string_equal(f.c.sources[CONFIG_AT_worker_capacity].text, "4G");
 }
 
-static void sizes_are_binary(void **state ATTR_UNUSED)
+static void sizes_are_binary(void **)
 {
 	static const struct {
 		const char *set;
@@ -162,7 +162,7 @@ static void sizes_are_binary(void **state ATTR_UNUSED)
 	refuses_set("worker.capacity=99999999999999999999", "expected a size");
 }
 
-static void times_have_a_unit(void **state ATTR_UNUSED)
+static void times_have_a_unit(void **)
 {
 	assert_int_equal(load("fuse.attr-ttl=250ms", NULL), 0);
 	assert_int_equal(f.c.fuse_attr_ttl, 250);
@@ -176,7 +176,7 @@ static void times_have_a_unit(void **state ATTR_UNUSED)
 	refuses_set("fuse.attr-ttl=99999999999999999d", "expected a duration");
 }
 
-static void blocks_are_powers_of_two(void **state ATTR_UNUSED)
+static void blocks_are_powers_of_two(void **)
 {
 	assert_int_equal(load("block.size=4G", NULL), 0);
 	assert_int_equal(f.c.block_size.bytes, 1ULL << 32);
@@ -186,7 +186,7 @@ static void blocks_are_powers_of_two(void **state ATTR_UNUSED)
 	refuses_set("block.size=50%", "1M to 4G");
 }
 
-static void loops_are_a_number_or_auto(void **state ATTR_UNUSED)
+static void loops_are_a_number_or_auto(void **)
 {
 	assert_int_equal(load("worker.loops=64", NULL), 0);
 	assert_int_equal(f.c.worker_loops, 64);
@@ -195,7 +195,7 @@ static void loops_are_a_number_or_auto(void **state ATTR_UNUSED)
 	refuses_set("worker.loops=2x", "auto, or 1 to 1024");
 }
 
-static void lists_are_commas_or_yaml(void **state ATTR_UNUSED)
+static void lists_are_commas_or_yaml(void **)
 {
 	write_file("master.addresses: [10.0.0.1:7000, 'unix:/run/m']\n");
 	loads();
@@ -208,7 +208,7 @@ static void lists_are_commas_or_yaml(void **state ATTR_UNUSED)
 	assert_null(f.c.master_addresses[2]);
 }
 
-static void addresses_have_a_host_and_a_port(void **state ATTR_UNUSED)
+static void addresses_have_a_host_and_a_port(void **)
 {
 	static const char *const bad[] = { "7000",     ":7000",   "host:",
 					   "h:70000",  "::1:5",   "[]:5",
@@ -223,7 +223,7 @@ static void addresses_have_a_host_and_a_port(void **state ATTR_UNUSED)
 	refuses_set("master.addresses=unix:relative", "unix:/PATH");
 }
 
-static void each_directory_has_its_room(void **state ATTR_UNUSED)
+static void each_directory_has_its_room(void **)
 {
 	write_file("worker:\n  dirs:\n    - path: /ssd0/\n"
 		   "      capacity: 500G\n    - /ssd 1=50%\n");
@@ -246,7 +246,7 @@ static void each_directory_has_its_room(void **state ATTR_UNUSED)
 	refuses("worker.dirs:\n  - '/a,b=1G'\n", "without commas");
 }
 
-static void a_directory_may_say_its_tier(void **state ATTR_UNUSED)
+static void a_directory_may_say_its_tier(void **)
 {
 	write_file("worker:\n  dirs:\n    - path: /ssd0\n"
 		   "      tier: hdd\n      capacity: 50%\n    - /a:b=1G\n");
@@ -265,7 +265,7 @@ static void a_directory_may_say_its_tier(void **state ATTR_UNUSED)
 	refuses_set("worker.dirs=/a=:ssd", "expected /PATH=SIZE");
 }
 
-static void a_rate_is_in_bytes(void **state ATTR_UNUSED)
+static void a_rate_is_in_bytes(void **)
 {
 	assert_int_equal(load("worker.move-rate=3M", NULL), 0);
 	assert_int_equal(f.c.worker_move_rate, 3ULL << 20);
@@ -274,7 +274,7 @@ static void a_rate_is_in_bytes(void **state ATTR_UNUSED)
 	refuses_set("worker.move-rate=0", "greater than zero");
 }
 
-static void an_unknown_key_is_refused_with_its_line(void **state ATTR_UNUSED)
+static void an_unknown_key_is_refused_with_its_line(void **)
 {
 	refuses("\nworker:\n  capacty: 1G\n",
 		"acached.conf:3: unknown key worker.capacty; did you mean "
@@ -291,14 +291,13 @@ static void an_unknown_key_is_refused_with_its_line(void **state ATTR_UNUSED)
 	says("environment variable ACACHED_WORKER_CAPACTY matches no");
 }
 
-static void other_variables_are_left_alone(void **state ATTR_UNUSED)
+static void other_variables_are_left_alone(void **)
 {
 	setenv("ACACHED_MASTER", "unix:/run/m", 1);
 	loads();
 }
 
-static void the_variables_of_kubernetes_services_are_ignored(
-	void **state ATTR_UNUSED)
+static void the_variables_of_kubernetes_services_are_ignored(void **)
 {
 	setenv("ACACHED_MASTER_SERVICE_HOST", "10.0.0.1", 1);
 	setenv("ACACHED_MASTER_SERVICE_PORT", "7000", 1);
@@ -312,7 +311,7 @@ static void the_variables_of_kubernetes_services_are_ignored(
 	says("environment variable ACACHED_MASTER_PORT matches no");
 }
 
-static void a_bad_value_is_refused_with_its_line(void **state ATTR_UNUSED)
+static void a_bad_value_is_refused_with_its_line(void **)
 {
 	refuses("log:\n  level: loud\n",
 		"acached.conf:2: log.level: \"loud\" is not valid; expected "
@@ -323,7 +322,7 @@ static void a_bad_value_is_refused_with_its_line(void **state ATTR_UNUSED)
 		"acached.conf:3: log.level is set twice (also at ");
 }
 
-static void what_is_not_yaml_is_refused_with_its_line(void **state ATTR_UNUSED)
+static void what_is_not_yaml_is_refused_with_its_line(void **)
 {
 	refuses("a: 1\n]\n", "acached.conf:2: ");
 	refuses("- a\n", "acached.conf:1: expected a map of keys");
@@ -334,7 +333,7 @@ static void what_is_not_yaml_is_refused_with_its_line(void **state ATTR_UNUSED)
 }
 
 /* The configuration of a small worker, as editors save it. */
-static void a_file_may_be_saved_in_any_form(void **state ATTR_UNUSED)
+static void a_file_may_be_saved_in_any_form(void **)
 {
 	static const char *const same[] = {
 		"# \xc3\xbc\nworker:\n  capacity: 5G\nlog.level: warn\n",
@@ -387,7 +386,7 @@ static void refuses_at_once(const char *head, const char *text, size_t n,
 	free(all);
 }
 
-static void what_is_too_much_is_refused_at_once(void **state ATTR_UNUSED)
+static void what_is_too_much_is_refused_at_once(void **)
 {
 	refuses_at_once("log: ", "[", 500000, "", "nested too deeply");
 	refuses_at_once("log: ", "{a: ", 200000, "", "nested too deeply");
@@ -401,7 +400,7 @@ static void what_is_too_much_is_refused_at_once(void **state ATTR_UNUSED)
 			"names more than 1024 directories");
 }
 
-static void beyond_loopback_a_key_is_needed(void **state ATTR_UNUSED)
+static void beyond_loopback_a_key_is_needed(void **)
 {
 	static const char *const near[] = { "127.0.0.1:0", "localhost:7000",
 					    "[::1]:7000", "127.9.9.9:1" };
@@ -425,7 +424,7 @@ static void beyond_loopback_a_key_is_needed(void **state ATTR_UNUSED)
 		    "non-loopback address");
 }
 
-static void impossible_combinations_are_refused(void **state ATTR_UNUSED)
+static void impossible_combinations_are_refused(void **)
 {
 	assert_int_equal(load("worker.dirs=/a=1G", "worker.capacity=1G"),
 			 -EINVAL);
@@ -438,8 +437,7 @@ static void impossible_combinations_are_refused(void **state ATTR_UNUSED)
 		load("master.http=127.0.0.1:0", "worker.http=127.0.0.1:0"), 0);
 }
 
-static void a_port_alone_is_one_of_the_loopback_address(
-	void **state ATTR_UNUSED)
+static void a_port_alone_is_one_of_the_loopback_address(void **)
 {
 	loads();
 	assert_string_equal(f.c.api_s3, "");
@@ -455,7 +453,7 @@ static void a_port_alone_is_one_of_the_loopback_address(
 	refuses_set("api.s3=:", "PORT, or HOST:PORT");
 }
 
-static void a_port_has_one_use_however_it_is_written(void **state ATTR_UNUSED)
+static void a_port_has_one_use_however_it_is_written(void **)
 {
 	assert_int_equal(load("api.s3=9000", "api.web=9000"), -EINVAL);
 	says("api.web: another key already uses this address");

@@ -27,7 +27,7 @@ static char *printed(void (*print)(FILE *out))
 	return text;
 }
 
-static void the_sample_file_is_the_table(void **state ATTR_UNUSED)
+static void the_sample_file_is_the_table(void **)
 {
 	char *text = printed(config_sample);
 
@@ -35,7 +35,7 @@ static void the_sample_file_is_the_table(void **state ATTR_UNUSED)
 	free(text);
 }
 
-static void the_manual_page_is_the_table(void **state ATTR_UNUSED)
+static void the_manual_page_is_the_table(void **)
 {
 	char *page = committed_read("doc/man/acached.conf.5");
 	char *keys = printed(config_man), *all;
@@ -52,7 +52,7 @@ static void the_manual_page_is_the_table(void **state ATTR_UNUSED)
 	free(page);
 }
 
-static void the_sample_file_can_be_read(void **state ATTR_UNUSED)
+static void the_sample_file_can_be_read(void **)
 {
 	struct config c;
 	struct err err = { 0 };
@@ -63,7 +63,7 @@ static void the_sample_file_can_be_read(void **state ATTR_UNUSED)
 	config_close(&c);
 }
 
-static void every_line_of_the_sample_is_a_default(void **state ATTR_UNUSED)
+static void every_line_of_the_sample_is_a_default(void **)
 {
 	char *text = printed(config_sample), *line, *save, *colon;
 	struct err err = { 0 };
@@ -87,7 +87,7 @@ static void every_line_of_the_sample_is_a_default(void **state ATTR_UNUSED)
 	free(text);
 }
 
-static void explaining_tells_values_and_where_from(void **state ATTR_UNUSED)
+static void explaining_tells_values_and_where_from(void **)
 {
 	const char *const sets[] = { "worker.capacity=7G", NULL };
 	struct config c;

@@ -6,7 +6,7 @@
 
 #include "runtime/config/environment.h"
 
-static void whitespace_and_quotes_are_stripped(void **state ATTR_UNUSED)
+static void whitespace_and_quotes_are_stripped(void **)
 {
 	setenv("AWS_ACCESS_KEY_ID", "AKIA\n", 1);
 	setenv("AWS_SECRET_ACCESS_KEY", "\"a+/b=\"\r", 1);

@@ -9,7 +9,7 @@
 
 enum { HOUR = 3600, DAY = 24 * HOUR };
 
-static void time_and_zone_are_optional(void **state ATTR_UNUSED)
+static void time_and_zone_are_optional(void **)
 {
 	assert_int_equal(iso_time_parse("1970-01-02"), DAY);
 	assert_int_equal(iso_time_parse("1970-01-02T00:01Z"), DAY + 60);
@@ -22,7 +22,7 @@ static void time_and_zone_are_optional(void **state ATTR_UNUSED)
 	assert_int_equal(iso_time_parse(NULL), 0);
 }
 
-static void the_local_zone_is_only_a_default(void **state ATTR_UNUSED)
+static void the_local_zone_is_only_a_default(void **)
 {
 	setenv("TZ", "EAST-2", 1);
 	tzset();
@@ -31,7 +31,7 @@ static void the_local_zone_is_only_a_default(void **state ATTR_UNUSED)
 	assert_int_equal(iso_time_parse("1970-01-02 00:00:00"), DAY);
 }
 
-static void the_basic_form_is_exact(void **state ATTR_UNUSED)
+static void the_basic_form_is_exact(void **)
 {
 	static const char *const bad[] = { "",
 					   "19700102",

@@ -25,7 +25,7 @@ static struct fixture {
 	char text[1 << 16];
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f.dir = tempdir_make();
 	snprintf(f.file, sizeof(f.file), "%s/log", f.dir);
@@ -33,7 +33,7 @@ static int setup(void **state ATTR_UNUSED)
 	return log_to_file(f.file);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	dup2(f.before, STDERR_FILENO);
 	close(f.before);
@@ -63,7 +63,7 @@ static void wrote(const char *wanted)
 	assert_string_equal(at, wanted);
 }
 
-static void a_line_is_pairs(void **state ATTR_UNUSED)
+static void a_line_is_pairs(void **)
 {
 	log_warn("block lost", "block=%d dir=%s", 81, "/ssd0");
 	wrote("level=warn module=test event=\"block lost\" block=81 "
@@ -71,7 +71,7 @@ static void a_line_is_pairs(void **state ATTR_UNUSED)
 	assert_memory_equal(f.text, "ts=2", 4);
 }
 
-static void values_with_blanks_are_quoted(void **state ATTR_UNUSED)
+static void values_with_blanks_are_quoted(void **)
 {
 	log_info("read", "path=%s why=%s n=%d", "/a b c", "No such \"file\"",
 		 3);
@@ -79,13 +79,13 @@ static void values_with_blanks_are_quoted(void **state ATTR_UNUSED)
 	      "why=\"No such \\\"file\\\"\" n=3\n");
 }
 
-static void quotes_of_the_caller_are_kept(void **state ATTR_UNUSED)
+static void quotes_of_the_caller_are_kept(void **)
 {
 	log_info("read", "path=\"%s\" n=%d", "/a x=1", 3);
 	wrote("level=info module=test event=read path=\"/a x=1\" n=3\n");
 }
 
-static void a_value_is_text_whatever_is_in_it(void **state ATTR_UNUSED)
+static void a_value_is_text_whatever_is_in_it(void **)
 {
 	log_info("read", "error=\"%s\" path=%s why=%s n=%d",
 		 "no such role: \"x\" y=2", "\"a\" b=1", "key=\"", 3);
@@ -94,14 +94,14 @@ static void a_value_is_text_whatever_is_in_it(void **state ATTR_UNUSED)
 	      "path=\"\\\"a\\\" b=1\" why=\"key=\\\"\" n=3\n");
 }
 
-static void a_value_does_nothing_to_a_terminal(void **state ATTR_UNUSED)
+static void a_value_does_nothing_to_a_terminal(void **)
 {
 	log_info("read", "path=%s", "/\033[1m\302\233\u202e\x7f");
 	wrote("level=info module=test event=read "
 	      "path=\"/\\u001b[1m\\u009b\\u202e\\u007f\"\n");
 }
 
-static void others_cannot_read_it(void **state ATTR_UNUSED)
+static void others_cannot_read_it(void **)
 {
 	struct stat st;
 
@@ -114,20 +114,20 @@ static void others_cannot_read_it(void **state ATTR_UNUSED)
 	assert_int_equal(st.st_mode & 0777, 0640);
 }
 
-static void a_value_never_begins_a_line(void **state ATTR_UNUSED)
+static void a_value_never_begins_a_line(void **)
 {
 	log_info("read", "path=%s", "/a\nts=now level=error");
 	wrote("level=info module=test event=read path=\"/a\\u000ats=now "
 	      "level=error\"\n");
 }
 
-static void an_empty_value_is_quoted(void **state ATTR_UNUSED)
+static void an_empty_value_is_quoted(void **)
 {
 	log_info("read", "path=%s n=%d", "", 1);
 	wrote("level=info module=test event=read path=\"\" n=1\n");
 }
 
-static void json_is_an_object_a_line(void **state ATTR_UNUSED)
+static void json_is_an_object_a_line(void **)
 {
 	log_configure("info", "json", "worker");
 	log_error("read failed", "path=%s bytes=%d why=\"%s\"", "/a\\b", 7,
@@ -139,14 +139,14 @@ static void json_is_an_object_a_line(void **state ATTR_UNUSED)
 	      "\"why\":\"no luck\"}\n");
 }
 
-static void what_is_not_utf8_is_replaced(void **state ATTR_UNUSED)
+static void what_is_not_utf8_is_replaced(void **)
 {
 	log_info("read", "path=%s", "/\xc3\xa4\xff\xe2\x82\xac/\xe2\x82");
 	wrote("level=info module=test event=read path=\"/\xc3\xa4\\ufffdff"
 	      "\xe2\x82\xac/\\ufffde2\\ufffd82\"\n");
 }
 
-static void what_is_below_the_level_is_not_written(void **state ATTR_UNUSED)
+static void what_is_below_the_level_is_not_written(void **)
 {
 	log_configure("warn", "logfmt", NULL);
 	log_info("quiet", "n=%d", 1);
@@ -164,7 +164,7 @@ static void write_as(const char *module)
 		log_write(LOG_LEVEL_DEBUG, module, "asked", "n=%d", 1);
 }
 
-static void a_module_may_have_a_level_of_its_own(void **state ATTR_UNUSED)
+static void a_module_may_have_a_level_of_its_own(void **)
 {
 	const char *module;
 
@@ -180,7 +180,7 @@ static void a_module_may_have_a_level_of_its_own(void **state ATTR_UNUSED)
 	assert_null(log_get_module(1, &module));
 }
 
-static void a_module_may_be_quieter_than_the_others(void **state ATTR_UNUSED)
+static void a_module_may_be_quieter_than_the_others(void **)
 {
 	log_configure("debug", "logfmt", NULL);
 	assert_int_equal(log_set_module("rpc", "error"), 0);
@@ -189,7 +189,7 @@ static void a_module_may_be_quieter_than_the_others(void **state ATTR_UNUSED)
 	wrote("level=debug module=store event=asked n=1\n");
 }
 
-static void the_longest_line_is_whole(void **state ATTR_UNUSED)
+static void the_longest_line_is_whole(void **)
 {
 	char path[3000];
 	size_t n;
@@ -204,7 +204,7 @@ static void the_longest_line_is_whole(void **state ATTR_UNUSED)
 	assert_string_equal(f.text + n - 3, "\"}\n");
 }
 
-static void the_last_error_is_known(void **state ATTR_UNUSED)
+static void the_last_error_is_known(void **)
 {
 	char last[64], packet[64] = "";
 	int pair[2];
@@ -221,7 +221,7 @@ static void the_last_error_is_known(void **state ATTR_UNUSED)
 	close(pair[1]);
 }
 
-static void a_long_file_is_begun_anew(void **state ATTR_UNUSED)
+static void a_long_file_is_begun_anew(void **)
 {
 	char old[4200];
 	struct stat st;
@@ -236,7 +236,7 @@ static void a_long_file_is_begun_anew(void **state ATTR_UNUSED)
 	assert_int_equal(st.st_size, 17 << 20);
 }
 
-static void a_removed_file_is_created_again(void **state ATTR_UNUSED)
+static void a_removed_file_is_created_again(void **)
 {
 	assert_int_equal(unlink(f.file), 0);
 	log_info("read", "n=%d", 1);
@@ -245,7 +245,7 @@ static void a_removed_file_is_created_again(void **state ATTR_UNUSED)
 }
 
 /* The writer stalls while it opens a FIFO that has no reader. */
-static void a_stalled_log_blocks_nobody_and_is_drained(void **state ATTR_UNUSED)
+static void a_stalled_log_blocks_nobody_and_is_drained(void **)
 {
 	const pid_t child = fork();
 	int status, fd;
@@ -281,8 +281,7 @@ static void leave_room(rlim_t bytes)
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &l), 0);
 }
 
-static void what_a_full_disk_did_not_take_is_counted_afterwards(
-	void **state ATTR_UNUSED)
+static void what_a_full_disk_did_not_take_is_counted_afterwards(void **)
 {
 	char *at;
 
@@ -309,7 +308,7 @@ static void what_a_full_disk_did_not_take_is_counted_afterwards(
 	assert_non_null(strstr(f.text, "event=sixth n=6\n"));
 }
 
-static void the_last_lines_are_kept_whole_and_bounded(void **state ATTR_UNUSED)
+static void the_last_lines_are_kept_whole_and_bounded(void **)
 {
 	char *text;
 	int i;

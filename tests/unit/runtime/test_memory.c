@@ -35,7 +35,7 @@ static void write_file(const char *name, const char *text)
 	fclose(file);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f.root = tempdir_make();
 	write_file("proc/meminfo",
@@ -44,18 +44,18 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tempdir_remove(f.root);
 	return 0;
 }
 
-static void the_machines_with_its_swap(void **state ATTR_UNUSED)
+static void the_machines_with_its_swap(void **)
 {
 	assert_int_equal(memory_limit(f.root), 9 * GIB);
 }
 
-static void a_reader_has_the_limit_of_its_job(void **state ATTR_UNUSED)
+static void a_reader_has_the_limit_of_its_job(void **)
 {
 	uint32_t one, two;
 
@@ -73,7 +73,7 @@ static void a_reader_has_the_limit_of_its_job(void **state ATTR_UNUSED)
 	assert_int_not_equal(one, two);
 }
 
-static void a_control_group_may_leave_less(void **state ATTR_UNUSED)
+static void a_control_group_may_leave_less(void **)
 {
 	write_file("proc/self/cgroup", "1:cpu:/x\n0::/pods/one\n");
 	assert_int_equal(memory_limit(f.root), 9 * GIB);
@@ -87,7 +87,7 @@ static void a_control_group_may_leave_less(void **state ATTR_UNUSED)
 	assert_int_equal(memory_limit(f.root), 2 * GIB);
 }
 
-static void the_budget_grows_on_a_large_machine(void **state ATTR_UNUSED)
+static void the_budget_grows_on_a_large_machine(void **)
 {
 	write_file("proc/meminfo", "MemTotal: 134217728 kB\n");
 	assert_int_equal(memory_budget(0, f.root).worker, 7 * GIB);
@@ -98,7 +98,7 @@ static void the_budget_grows_on_a_large_machine(void **state ATTR_UNUSED)
 	unsetenv("ACACHED_TEST_MEMORY");
 }
 
-static void the_budget_follows_a_group_of_version_1(void **state ATTR_UNUSED)
+static void the_budget_follows_a_group_of_version_1(void **)
 {
 	const char *limit = "sys/fs/cgroup/memory/a/memory.limit_in_bytes";
 
@@ -111,7 +111,7 @@ static void the_budget_follows_a_group_of_version_1(void **state ATTR_UNUSED)
 	assert_int_equal(memory_budget(8 * GIB, f.root).worker, 7 * GIB);
 }
 
-static void a_container_sees_its_group_as_the_root(void **state ATTR_UNUSED)
+static void a_container_sees_its_group_as_the_root(void **)
 {
 	write_file("proc/self/cgroup", "0::/\n");
 	write_file("sys/fs/cgroup/memory.max", "1073741824\n");
@@ -121,7 +121,7 @@ static void a_container_sees_its_group_as_the_root(void **state ATTR_UNUSED)
 	assert_int_equal(memory_namespace_ceiling(GIB / 8, f.root), GIB / 8);
 }
 
-static void nothing_is_known_without_proc(void **state ATTR_UNUSED)
+static void nothing_is_known_without_proc(void **)
 {
 	char *nowhere = mem_printf("%s/none", f.root);
 
@@ -131,7 +131,7 @@ static void nothing_is_known_without_proc(void **state ATTR_UNUSED)
 	assert_in_range(memory_limit(""), 1, UINT64_MAX - 1);
 }
 
-static void a_quota_may_leave_fewer_cores(void **state ATTR_UNUSED)
+static void a_quota_may_leave_fewer_cores(void **)
 {
 	const unsigned all = cores_usable(f.root);
 
@@ -144,7 +144,7 @@ static void a_quota_may_leave_fewer_cores(void **state ATTR_UNUSED)
 	assert_int_equal(cores_usable(f.root), 1);
 }
 
-static void a_quota_of_version_1_counts(void **state ATTR_UNUSED)
+static void a_quota_of_version_1_counts(void **)
 {
 	const char *quota = "sys/fs/cgroup/cpu,cpuacct/a/cpu.cfs_quota_us";
 	const unsigned all = cores_usable(f.root);
@@ -162,8 +162,7 @@ static void a_quota_of_version_1_counts(void **state ATTR_UNUSED)
 	assert_int_equal(cores_usable(f.root), 1);
 }
 
-static void a_container_finds_itself_in_the_hosts_hierarchy(
-	void **state ATTR_UNUSED)
+static void a_container_finds_itself_in_the_hosts_hierarchy(void **)
 {
 	char pids[32];
 
@@ -181,7 +180,7 @@ static void a_container_finds_itself_in_the_hosts_hierarchy(
 	assert_int_equal(memory_limit(f.root), 2 * GIB);
 }
 
-static void unused_memory_is_the_least_of_all_groups(void **state ATTR_UNUSED)
+static void unused_memory_is_the_least_of_all_groups(void **)
 {
 	assert_int_equal(memory_unused(f.root), 0);
 	write_file("proc/meminfo",

@@ -1,6 +1,5 @@
 #include "lib/test.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +16,7 @@ static bool text_has(const char *line)
 	return has;
 }
 
-static void a_counter_adds_up(void **state ATTR_UNUSED)
+static void a_counter_adds_up(void **)
 {
 	metric_add(METRIC_reads_peer, 2);
 	metric_add(METRIC_reads_peer, 3);
@@ -26,7 +25,7 @@ static void a_counter_adds_up(void **state ATTR_UNUSED)
 	assert_true(text_has("acached_reads_total{source=\"local\"} 0\n"));
 }
 
-static void a_gauge_is_what_it_was_set_to(void **state ATTR_UNUSED)
+static void a_gauge_is_what_it_was_set_to(void **)
 {
 	metric_set(METRIC_cache_used, 7);
 	metric_set(METRIC_cache_used, UINT64_MAX);
@@ -34,7 +33,7 @@ static void a_gauge_is_what_it_was_set_to(void **state ATTR_UNUSED)
 			     "18446744073709551615\n"));
 }
 
-static void a_histogram_counts_what_is_at_most_a_bound(void **state ATTR_UNUSED)
+static void a_histogram_counts_what_is_at_most_a_bound(void **)
 {
 	metric_observe_us(METRIC_fill_us, 100);
 	metric_observe_us(METRIC_fill_us, 101);
@@ -50,7 +49,7 @@ static void a_histogram_counts_what_is_at_most_a_bound(void **state ATTR_UNUSED)
 	assert_true(text_has("acached_fill_seconds_count 3\n"));
 }
 
-static void a_family_has_a_counter_for_each_label(void **state ATTR_UNUSED)
+static void a_family_has_a_counter_for_each_label(void **)
 {
 	static const char list[] = "list", stat[] = "stat";
 
@@ -69,7 +68,7 @@ static void a_family_has_a_counter_for_each_label(void **state ATTR_UNUSED)
 }
 
 /* Prometheus refuses a second TYPE line of one name. */
-static void every_name_is_introduced_once(void **state ATTR_UNUSED)
+static void every_name_is_introduced_once(void **)
 {
 	static const char *const names[] = {
 #define METRIC_NAME(kind, field, name, labels, help) name,

@@ -1,7 +1,6 @@
 #include "lib/test.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -83,7 +82,7 @@ static void print_labels(FILE *out, const struct row *r)
 		print_label(out, r, n);
 }
 
-static void the_document_is_the_table(void **state ATTR_UNUSED)
+static void the_document_is_the_table(void **)
 {
 	const struct row *r;
 	char *text;
@@ -102,7 +101,7 @@ static void the_document_is_the_table(void **state ATTR_UNUSED)
 	free(text);
 }
 
-static void each_fault_is_documented(void **state ATTR_UNUSED)
+static void each_fault_is_documented(void **)
 {
 	char *page = committed_read("doc/man/acached-json.7"), tag[80];
 	const struct row *r;
@@ -138,7 +137,7 @@ static bool is_metric(const char *name, size_t len)
 	return len == strlen(VOLUME_UP) && memcmp(name, VOLUME_UP, len) == 0;
 }
 
-static void no_document_names_another(void **state ATTR_UNUSED)
+static void no_document_names_another(void **)
 {
 	static const char *const docs[] = { "README.md",
 					    "doc/development/architecture.md",

@@ -14,12 +14,12 @@
 
 static struct mountinfo t;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	mountinfo_close(&t);
 	return 0;
@@ -36,7 +36,7 @@ static void parse(const char *text)
 	fclose(f);
 }
 
-static void escapes_are_decoded(void **state ATTR_UNUSED)
+static void escapes_are_decoded(void **)
 {
 	parse("60 22 259:70000 /a\\011b /x\\040-\\040(y)\\012\\134040 "
 	      "ro,noexec "
@@ -55,7 +55,7 @@ static void escapes_are_decoded(void **state ATTR_UNUSED)
 	assert_false(mountinfo_has_option(t.at->options, "exec"));
 }
 
-static void tags_and_the_source_are_optional(void **state ATTR_UNUSED)
+static void tags_and_the_source_are_optional(void **)
 {
 	parse("2 1 0:2 / /a rw master:1 shared:2 unbindable - tmpfs - ro\n"
 	      "3 2 0:3 / /a rw master:1 - tmpfs shared:1 rw\n"
@@ -72,7 +72,7 @@ static void tags_and_the_source_are_optional(void **state ATTR_UNUSED)
 	assert_null(mountinfo_find(&t, 1));
 }
 
-static void a_line_may_be_very_long(void **state ATTR_UNUSED)
+static void a_line_may_be_very_long(void **)
 {
 	char *text = mem_printf(
 		"2 1 0:2 / /o rw - overlay o rw,lowerdir=/%0*d\n" PLAIN,
@@ -85,7 +85,7 @@ static void a_line_may_be_very_long(void **state ATTR_UNUSED)
 	assert_string_equal(t.at[1].type, "ext4");
 }
 
-static void incomplete_lines_are_skipped(void **state ATTR_UNUSED)
+static void incomplete_lines_are_skipped(void **)
 {
 	for (int len = 0; len <= (int)(strlen(PLAIN) - strlen("rw\n")); len++) {
 		char *text = mem_printf("%.*s\n" PLAIN "%.*s", len, PLAIN,
@@ -99,7 +99,7 @@ static void incomplete_lines_are_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(t.n, 0);
 }
 
-static void a_descriptor_leads_to_its_mount(void **state ATTR_UNUSED)
+static void a_descriptor_leads_to_its_mount(void **)
 {
 	const int fd = open("/proc/self/stat", O_PATH);
 	const struct mountinfo_entry *m;

@@ -15,13 +15,13 @@ static struct fixture {
 	struct mountpoint m;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make() };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	mountpoint_close(&f.m);
 	tempdir_remove(f.dir);
@@ -43,7 +43,7 @@ static int find(const char *path)
 			     &f.m);
 }
 
-static void a_path_below_a_mountpoint_finds_it(void **state ATTR_UNUSED)
+static void a_path_below_a_mountpoint_finds_it(void **)
 {
 	assert_int_equal(find("/mnt/a b/img/1.png"), 0);
 	assert_string_equal(f.m.point, "/mnt/a b");
@@ -54,20 +54,20 @@ static void a_path_below_a_mountpoint_finds_it(void **state ATTR_UNUSED)
 	assert_string_equal(f.m.path, "/");
 }
 
-static void the_topmost_mount_counts(void **state ATTR_UNUSED)
+static void the_topmost_mount_counts(void **)
 {
 	assert_int_equal(find("/mnt/x/deep/file"), -ENOENT);
 	assert_int_equal(find("/mnt/x/deep/er/file"), 0);
 	assert_string_equal(f.m.path, "/s3/b");
 }
 
-static void other_paths_are_nobodys(void **state ATTR_UNUSED)
+static void other_paths_are_nobodys(void **)
 {
 	assert_int_equal(find("/mnt/xy"), -ENOENT);
 	assert_int_equal(find("/"), -ENOENT);
 }
 
-static void a_source_without_a_path_is_refused(void **state ATTR_UNUSED)
+static void a_source_without_a_path_is_refused(void **)
 {
 	struct err err = { 0 };
 
@@ -98,7 +98,7 @@ static bool is_writable(const char *more, const char *path)
 	ids " 0:50 " root " " point " " mode " - fuse.acached h:1:/ rw\n"
 #define COVER(ids, point) ids " 0:60 / " point " rw - tmpfs none rw\n"
 
-static void a_read_only_bind_mount_forbids_writes(void **state ATTR_UNUSED)
+static void a_read_only_bind_mount_forbids_writes(void **)
 {
 	const char *inside = BIND("61 60", "/a", "/m/a", "ro");
 	const char *covered =
@@ -146,7 +146,7 @@ static void assert_holds(const char *layers, int result, const char *expected)
 	free(text);
 }
 
-static void mounts_and_overlays_hold_directories(void **state ATTR_UNUSED)
+static void mounts_and_overlays_hold_directories(void **)
 {
 	assert_holds("lowerdir=/mnt/xy:/a/mnt/x", 4, "/data+ /+ /deep /s3/b ");
 	assert_holds("lowerdir=/a:/mnt/x", -EBUSY, NULL);

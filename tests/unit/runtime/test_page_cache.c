@@ -12,13 +12,13 @@
 enum { MIB = 1 << 20 };
 
 long __wrap_syscall(long number, ...);
-long __wrap_syscall(long number ATTR_UNUSED, ...)
+long __wrap_syscall(long, ...)
 {
 	errno = ENOSYS;
 	return -1;
 }
 
-static void an_old_kernel_falls_back_to_mincore(void **state ATTR_UNUSED)
+static void an_old_kernel_falls_back_to_mincore(void **)
 {
 	static const char block[MIB] = "x";
 	const int fd = memfd_create("file", MFD_CLOEXEC);

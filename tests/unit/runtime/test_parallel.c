@@ -6,7 +6,6 @@
 #include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 
 #include "runtime/threads/parallel.h"
 
@@ -29,7 +28,7 @@ int __wrap_pthread_create(pthread_t *thread, const pthread_attr_t *attr,
 			    : __real_pthread_create(thread, attr, run, arg);
 }
 
-static void count(void *arg ATTR_UNUSED)
+static void count(void *)
 {
 	atomic_fetch_add(&f.calls, 1);
 	while (atomic_fetch_add(&f.next, 1) < STEPS)
@@ -43,7 +42,7 @@ static void run(void)
 	assert_int_equal(f.sum, STEPS);
 }
 
-static void all_have_ended_when_it_returns(void **state ATTR_UNUSED)
+static void all_have_ended_when_it_returns(void **)
 {
 	cpu_set_t mine;
 	int i;
@@ -56,8 +55,7 @@ static void all_have_ended_when_it_returns(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_caller_does_it_alone_where_there_are_no_threads(
-	void **state ATTR_UNUSED)
+static void the_caller_does_it_alone_where_there_are_no_threads(void **)
 {
 	f.no_threads = true;
 	run();

@@ -57,7 +57,7 @@ static void kill_and_await(pid_t pid, int flags)
 	assert_int_equal(waitid(P_PID, (id_t)pid, &info, WEXITED | flags), 0);
 }
 
-static void the_fields_of_stat_follow_any_name(void **state ATTR_UNUSED)
+static void the_fields_of_stat_follow_any_name(void **)
 {
 	struct proc_stat s;
 	char text[512];
@@ -80,7 +80,7 @@ static void the_fields_of_stat_follow_any_name(void **state ATTR_UNUSED)
 	assert_string_equal(s.name, "kworker/u4:0-ev");
 }
 
-static void a_stat_without_threads_is_refused(void **state ATTR_UNUSED)
+static void a_stat_without_threads_is_refused(void **)
 {
 	static const char *const texts[] = {
 		"",       "1 (a",    ") S (",        "1 (a)",
@@ -94,7 +94,7 @@ static void a_stat_without_threads_is_refused(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_kernel_shows_any_name(void **state ATTR_UNUSED)
+static void the_kernel_shows_any_name(void **)
 {
 	char name[PROC_NAME_SIZE];
 	struct proc_status status;
@@ -115,7 +115,7 @@ static void the_kernel_shows_any_name(void **state ATTR_UNUSED)
 }
 
 /* The end of a read falls on each byte of the later lines. */
-static void lines_of_status_may_have_any_length(void **state ATTR_UNUSED)
+static void lines_of_status_may_have_any_length(void **)
 {
 	struct proc_status s;
 
@@ -139,7 +139,7 @@ static void lines_of_status_may_have_any_length(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_process_may_vanish(void **state ATTR_UNUSED)
+static void a_process_may_vanish(void **)
 {
 	const pid_t pid = start_child(false);
 	const pid_t absent[] = { pid, 0, -1 };
@@ -162,7 +162,7 @@ static void a_process_may_vanish(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_process_lasts_until_its_last_thread(void **state ATTR_UNUSED)
+static void a_process_lasts_until_its_last_thread(void **)
 {
 	const pid_t pid = start_child(true);
 	struct proc_stat s;
@@ -176,7 +176,7 @@ static void a_process_lasts_until_its_last_thread(void **state ATTR_UNUSED)
 	assert_int_equal(waitpid(pid, NULL, 0), pid);
 }
 
-static void a_short_file_is_cut_to_fit(void **state ATTR_UNUSED)
+static void a_short_file_is_cut_to_fit(void **)
 {
 	char text[PROC_BOOT_ID_SIZE];
 

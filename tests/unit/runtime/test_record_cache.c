@@ -39,7 +39,7 @@ int __wrap_fallocate(int fd, int mode, off_t offset, off_t len)
 }
 
 /* A disk of 10 GiB. */
-int __wrap_statfs(const char *path ATTR_UNUSED, struct statfs *st)
+int __wrap_statfs(const char *, struct statfs *st)
 {
 	*st = (struct statfs){ .f_type = f.fs_type,
 			       .f_bsize = MIB,
@@ -48,14 +48,13 @@ int __wrap_statfs(const char *path ATTR_UNUSED, struct statfs *st)
 	return 0;
 }
 
-int __wrap_sync_file_range(int fd ATTR_UNUSED, off_t offset ATTR_UNUSED,
-			   off_t len ATTR_UNUSED, unsigned flags ATTR_UNUSED)
+int __wrap_sync_file_range(int, off_t, off_t, unsigned)
 {
 	errno = f.write_error;
 	return f.write_error ? -1 : 0;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make(),
 			      .fs_type = EXT4_SUPER_MAGIC,
@@ -67,7 +66,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	record_cache_close(&f.cache);
 	tempdir_remove(f.dir);
@@ -115,7 +114,7 @@ static uint32_t count_stored(uint32_t n)
 	return found;
 }
 
-static void it_grows_into_a_file_up_to_its_limit(void **state ATTR_UNUSED)
+static void it_grows_into_a_file_up_to_its_limit(void **)
 {
 	add(0, 90000, false);
 	assert_int_equal(count_stored(90000), 90000);
@@ -126,7 +125,7 @@ static void it_grows_into_a_file_up_to_its_limit(void **state ATTR_UNUSED)
 	assert_in_range(record_cache_bytes(&f.cache), 12 * MIB, 13 * MIB);
 }
 
-static void a_full_disk_gives_a_smaller_cache(void **state ATTR_UNUSED)
+static void a_full_disk_gives_a_smaller_cache(void **)
 {
 	f.allocatable = 4 * MIB;
 	add(0, 100000, false);
@@ -137,7 +136,7 @@ static void a_full_disk_gives_a_smaller_cache(void **state ATTR_UNUSED)
 	assert_true(count_stored(250000) > 11 * MIB / STORED);
 }
 
-static void the_end_of_the_disk_is_left_to_others(void **state ATTR_UNUSED)
+static void the_end_of_the_disk_is_left_to_others(void **)
 {
 	f.free_percent = 16;
 	add(0, 20000, false);
@@ -145,7 +144,7 @@ static void the_end_of_the_disk_is_left_to_others(void **state ATTR_UNUSED)
 }
 
 /* References would overflow beyond 32 GiB. */
-static void a_huge_share_of_memory_is_cut(void **state ATTR_UNUSED)
+static void a_huge_share_of_memory_is_cut(void **)
 {
 	const struct region_options o = { .memory = (size_t)64 << 30,
 					  .disk = (size_t)8 << 30,
@@ -156,14 +155,14 @@ static void a_huge_share_of_memory_is_cut(void **state ATTR_UNUSED)
 	assert_true(f.cache.ring.size + f.cache.ring.o.disk < (size_t)32 << 30);
 }
 
-static void no_file_is_made_in_memory(void **state ATTR_UNUSED)
+static void no_file_is_made_in_memory(void **)
 {
 	f.fs_type = TMPFS_MAGIC;
 	add(0, 20000, false);
 	assert_in_range(count_stored(20000), 1, MIB / STORED);
 }
 
-static void unused_prefetches_are_thrashing(void **state ATTR_UNUSED)
+static void unused_prefetches_are_thrashing(void **)
 {
 	f.allocatable = 0;
 	add(0, 5000, true);
@@ -180,7 +179,7 @@ static void unused_prefetches_are_thrashing(void **state ATTR_UNUSED)
 
 static volatile sig_atomic_t bus_errors;
 
-static void on_bus_error(int number ATTR_UNUSED)
+static void on_bus_error(int)
 {
 	bus_errors++;
 }
@@ -200,7 +199,7 @@ static bool is_fatal(int error)
 }
 
 /* The kernel would read the page back with its previous contents. */
-static void a_failed_write_is_not_ignored(void **state ATTR_UNUSED)
+static void a_failed_write_is_not_ignored(void **)
 {
 	add(0, 100, false);
 	assert_false(is_fatal(EIO)); /* there is no file yet */

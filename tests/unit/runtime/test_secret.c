@@ -17,7 +17,7 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	size_t i;
 
@@ -29,7 +29,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tempdir_remove(f.dir);
 	return 0;
@@ -41,7 +41,7 @@ static void keep(const char *text, mode_t mode)
 	assert_int_equal(chmod(f.file, mode), 0);
 }
 
-static void a_missing_key_is_made_once(void **state ATTR_UNUSED)
+static void a_missing_key_is_made_once(void **)
 {
 	uint8_t again[SECRET_KEY_LEN];
 	struct stat st;
@@ -54,14 +54,14 @@ static void a_missing_key_is_made_once(void **state ATTR_UNUSED)
 	assert_memory_equal(again, f.key, sizeof(again));
 }
 
-static void without_create_it_must_exist(void **state ATTR_UNUSED)
+static void without_create_it_must_exist(void **)
 {
 	assert_int_equal(secret_key_load(f.key, f.file, false, &f.err),
 			 -ENOENT);
 	assert_non_null(strstr(f.err.msg, "cluster.key: open: No such file"));
 }
 
-static void a_key_is_read_from_its_digits(void **state ATTR_UNUSED)
+static void a_key_is_read_from_its_digits(void **)
 {
 	uint8_t key[SECRET_KEY_LEN];
 
@@ -77,7 +77,7 @@ static void a_key_is_read_from_its_digits(void **state ATTR_UNUSED)
 	assert_memory_equal(key, f.key, sizeof(key));
 }
 
-static void a_key_that_others_may_read_is_refused(void **state ATTR_UNUSED)
+static void a_key_that_others_may_read_is_refused(void **)
 {
 	assert_int_equal(secret_key_load(f.key, f.file, true, NULL), 0);
 	chmod(f.file, 0644);
@@ -85,7 +85,7 @@ static void a_key_that_others_may_read_is_refused(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.err.msg, "mode 644"));
 }
 
-static void what_is_no_key_is_refused(void **state ATTR_UNUSED)
+static void what_is_no_key_is_refused(void **)
 {
 	keep("", 0600);
 	assert_int_equal(secret_key_load(f.key, f.file, true, NULL), -EINVAL);
@@ -97,8 +97,7 @@ static void what_is_no_key_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(secret_key_load(f.key, f.file, true, NULL), -EINVAL);
 }
 
-static void a_sealed_value_opens_only_with_key_and_context(
-	void **state ATTR_UNUSED)
+static void a_sealed_value_opens_only_with_key_and_context(void **)
 {
 	uint8_t sealed[6 + SECRET_OVERHEAD], twice[sizeof(sealed)], plain[6];
 	size_t i;
@@ -127,7 +126,7 @@ static void a_sealed_value_opens_only_with_key_and_context(
 	assert_int_equal(secret_open(f.key, "", sealed, 5, plain), -EBADMSG);
 }
 
-static void nothing_can_be_sealed_too(void **state ATTR_UNUSED)
+static void nothing_can_be_sealed_too(void **)
 {
 	uint8_t sealed[SECRET_OVERHEAD];
 	char none;
@@ -138,7 +137,7 @@ static void nothing_can_be_sealed_too(void **state ATTR_UNUSED)
 }
 
 /* By another implementation (python's hmac). */
-static void macs_and_derived_keys_are_the_standards(void **state ATTR_UNUSED)
+static void macs_and_derived_keys_are_the_standards(void **)
 {
 	static const char mac[] = "\xf0\x13\x37\x29\xc4\x16\x3d\xed\xe8\x1e\x21"
 				  "\xcd\x47\x83\x92\x56"
@@ -156,13 +155,13 @@ static void macs_and_derived_keys_are_the_standards(void **state ATTR_UNUSED)
 	assert_memory_equal(out, derived, 32);
 }
 
-static void equal_is_equal(void **state ATTR_UNUSED)
+static void equal_is_equal(void **)
 {
 	assert_true(secret_equal("abc", "abd", 2));
 	assert_false(secret_equal("abc", "abd", 3));
 }
 
-static void what_is_wiped_is_gone(void **state ATTR_UNUSED)
+static void what_is_wiped_is_gone(void **)
 {
 	static const uint8_t zero[SECRET_KEY_LEN];
 

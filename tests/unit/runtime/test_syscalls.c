@@ -14,7 +14,7 @@
 
 #include "lib/test.h"
 
-static int refuse_new_calls(void **state ATTR_UNUSED)
+static int refuse_new_calls(void **)
 {
 	struct sock_filter steps[] = {
 		BPF_STMT(BPF_LD | BPF_W | BPF_ABS, 0),
@@ -29,7 +29,7 @@ static int refuse_new_calls(void **state ATTR_UNUSED)
 }
 
 /* With a limit of 0, /proc cannot be opened. */
-static void exactly_the_range_is_closed(void **state ATTR_UNUSED)
+static void exactly_the_range_is_closed(void **)
 {
 	struct rlimit usual;
 
@@ -48,7 +48,7 @@ static void exactly_the_range_is_closed(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_process_is_followed_to_its_end(void **state ATTR_UNUSED)
+static void a_process_is_followed_to_its_end(void **)
 {
 	struct sys_process p;
 	pid_t pid;

@@ -15,13 +15,13 @@ static char *dir;
 static struct textfile f;
 static struct err err;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	dir = tempdir_make();
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	textfile_close(&f);
 	tempdir_remove(dir);
@@ -51,7 +51,7 @@ static void is_line(const char *text)
 		assert_null(line);
 }
 
-static void lines_end_in_any_way(void **state ATTR_UNUSED)
+static void lines_end_in_any_way(void **)
 {
 	assert_int_equal(LOAD("a\r\nb\n\n c \r\r\nd"), 0);
 	is_line("a");
@@ -71,7 +71,7 @@ static void lines_end_in_any_way(void **state ATTR_UNUSED)
 	is_line(NULL);
 }
 
-static void encodings_are_told_apart(void **state ATTR_UNUSED)
+static void encodings_are_told_apart(void **)
 {
 	assert_int_equal(LOAD("\xef\xbb\xbf\xc3\xbc\n"), 0);
 	is_line("\xc3\xbc");
@@ -92,7 +92,7 @@ static void encodings_are_told_apart(void **state ATTR_UNUSED)
 	is_line("\xfc");
 }
 
-static void bad_utf16_is_refused_with_its_line(void **state ATTR_UNUSED)
+static void bad_utf16_is_refused_with_its_line(void **)
 {
 	assert_int_equal(LOAD("a\0\n\0"), -EINVAL);
 	assert_non_null(strstr(err.msg, "line 1 contains a NUL byte"));
@@ -103,7 +103,7 @@ static void bad_utf16_is_refused_with_its_line(void **state ATTR_UNUSED)
 	assert_non_null(strstr(err.msg, "/f: line 3 is not valid UTF-16"));
 }
 
-static void a_character_may_span_two_reads(void **state ATTR_UNUSED)
+static void a_character_may_span_two_reads(void **)
 {
 	static char bytes[2 + 4 * 20000] = "\xfe\xff";
 
@@ -115,7 +115,7 @@ static void a_character_may_span_two_reads(void **state ATTR_UNUSED)
 		assert_memory_equal(f.text + i, "\xf0\x9f\x98\x80", 4);
 }
 
-static void a_nul_is_refused_with_its_line(void **state ATTR_UNUSED)
+static void a_nul_is_refused_with_its_line(void **)
 {
 	assert_int_equal(LOAD("one\ntwo\0\n"), -EINVAL);
 	assert_non_null(strstr(
@@ -127,7 +127,7 @@ static void a_nul_is_refused_with_its_line(void **state ATTR_UNUSED)
 	assert_int_equal(textfile_open(&f, dir, 1, &err), -EISDIR);
 }
 
-static void blanks_and_quotes_are_cut_off(void **state ATTR_UNUSED)
+static void blanks_and_quotes_are_cut_off(void **)
 {
 	char a[] = "\xef\xbb\xbf \ta b\xc2\xa0\r\n ", b[] = " \"a b\" ",
 	     c[] = "\"", d[] = "'a\"", e[] = " \xc2\xa0", g[] = "\xc3\xa0";
@@ -177,7 +177,7 @@ static int read_long_file(const char *line_end, unsigned zeros, char last)
 	return rv;
 }
 
-static void a_long_file_is_read_in_chunks(void **state ATTR_UNUSED)
+static void a_long_file_is_read_in_chunks(void **)
 {
 	assert_int_equal(read_long_file("\r\n", 1, '\n'), 0);
 	assert_int_equal(read_long_file("\r", 0, '\r'), 0);
@@ -206,7 +206,7 @@ static int expect_and_write(void *arg, char *line)
 	return 0;
 }
 
-static void a_pipe_is_read_as_it_is_written(void **state ATTR_UNUSED)
+static void a_pipe_is_read_as_it_is_written(void **)
 {
 	struct slow_writer w = { 0 };
 	char path[32];

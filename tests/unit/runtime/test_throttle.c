@@ -53,7 +53,7 @@ static unsigned guess_accounts(const char *address, unsigned n)
 	return checked;
 }
 
-static void guesses_get_a_burst_and_then_a_rate(void **state ATTR_UNUSED)
+static void guesses_get_a_burst_and_then_a_rate(void **)
 {
 	begin();
 	assert_int_equal(guess("10.0.0.1", "ann", 1000),
@@ -66,7 +66,7 @@ static void guesses_get_a_burst_and_then_a_rate(void **state ATTR_UNUSED)
 	assert_int_equal(reports, 1);
 }
 
-static void a_success_does_not_allow_more_guesses(void **state ATTR_UNUSED)
+static void a_success_does_not_allow_more_guesses(void **)
 {
 	unsigned checked = 0;
 
@@ -78,7 +78,7 @@ static void a_success_does_not_allow_more_guesses(void **state ATTR_UNUSED)
 	assert_int_equal(checked, THROTTLE_ACCOUNT_BURST);
 }
 
-static void one_failing_job_affects_nobody_else(void **state ATTR_UNUSED)
+static void one_failing_job_affects_nobody_else(void **)
 {
 	char account[16];
 
@@ -91,7 +91,7 @@ static void one_failing_job_affects_nobody_else(void **state ATTR_UNUSED)
 	}
 }
 
-static void many_accounts_lock_out_nobody(void **state ATTR_UNUSED)
+static void many_accounts_lock_out_nobody(void **)
 {
 	char account[16];
 
@@ -103,7 +103,7 @@ static void many_accounts_lock_out_nobody(void **state ATTR_UNUSED)
 	}
 }
 
-static void an_exhausted_source_gets_few_guesses(void **state ATTR_UNUSED)
+static void an_exhausted_source_gets_few_guesses(void **)
 {
 	enum { NAMES = 200, SECONDS = 5 * THROTTLE_PENALTY };
 	const unsigned of_source = THROTTLE_SOURCE_BURST +
@@ -127,7 +127,7 @@ static void an_exhausted_source_gets_few_guesses(void **state ATTR_UNUSED)
 	assert_true(attempt("10.0.0.1", "new", true));
 }
 
-static void a_source_has_many_spellings(void **state ATTR_UNUSED)
+static void a_source_has_many_spellings(void **)
 {
 	begin();
 	guess("10.0.0.1", "", 100);
@@ -148,7 +148,7 @@ static void a_source_has_many_spellings(void **state ATTR_UNUSED)
 	assert_true(attempt("[", "", true));
 }
 
-static void a_million_sources_displace_no_offender(void **state ATTR_UNUSED)
+static void a_million_sources_displace_no_offender(void **)
 {
 	char address[32];
 

@@ -17,13 +17,13 @@ struct numbered {
 static struct timers wheel;
 static struct numbered many[N];
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	timers_init(&wheel);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
@@ -50,7 +50,7 @@ static uint32_t random_of(uint32_t *seed)
 
 /* Starts timers with delays of all sizes and many equal deadlines, while the
  * clock advances. */
-static void timers_fire_in_order(void **state ATTR_UNUSED)
+static void timers_fire_in_order(void **)
 {
 	uint64_t now = 0, last_ms = 0, next_ms;
 	unsigned i = 0, fired = 0, last = 0;
@@ -78,7 +78,7 @@ static void timers_fire_in_order(void **state ATTR_UNUSED)
 	assert_true(timers_next_ms(&wheel) == UINT64_MAX);
 }
 
-static void a_stopped_one_does_not_fire(void **state ATTR_UNUSED)
+static void a_stopped_one_does_not_fire(void **)
 {
 	struct list due;
 
@@ -99,8 +99,7 @@ static void a_stopped_one_does_not_fire(void **state ATTR_UNUSED)
 
 /* Many immediate timers among many later ones, like a job's calls among other
  * calls' deadlines.  With a sorted list this would take minutes. */
-static void cost_does_not_grow_with_the_number_of_timers(
-	void **state ATTR_UNUSED)
+static void cost_does_not_grow_with_the_number_of_timers(void **)
 {
 	const clock_t start = clock();
 	unsigned i, fired = 0;

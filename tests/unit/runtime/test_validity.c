@@ -9,7 +9,7 @@
 
 static const int64_t day = 86400;
 
-static void each_kind_has_its_notice(void **state ATTR_UNUSED)
+static void each_kind_has_its_notice(void **)
 {
 	const int64_t now = time(NULL);
 	static char ca, ticket;
@@ -26,7 +26,7 @@ static void each_kind_has_its_notice(void **state ATTR_UNUSED)
 	assert_int_equal(metric_value(METRIC_credential_expiry), 0);
 }
 
-static void routine_renewals_do_not_warn(void **state ATTR_UNUSED)
+static void routine_renewals_do_not_warn(void **)
 {
 	const int64_t now = time(NULL);
 	struct validity due;

@@ -16,14 +16,14 @@ static struct fixture {
 	struct task task;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ 0 };
 	f.loop = loop_uv_new();
 	return socketpair(AF_UNIX, SOCK_STREAM, 0, f.fd);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.watch)
 		watch_free(f.watch);
@@ -52,7 +52,7 @@ static void watch_it(unsigned events)
 	watch_set(f.watch, events);
 }
 
-static void on_stop(struct task *t ATTR_UNUSED)
+static void on_stop(struct task *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -64,7 +64,7 @@ static void run_one_turn(void)
 	loop_uv_run(f.loop);
 }
 
-static void it_says_when_there_is_something_to_read(void **state ATTR_UNUSED)
+static void it_says_when_there_is_something_to_read(void **)
 {
 	watch_it(WATCH_READ);
 	run_one_turn();
@@ -74,14 +74,14 @@ static void it_says_when_there_is_something_to_read(void **state ATTR_UNUSED)
 	assert_int_equal(f.events, WATCH_READ);
 }
 
-static void it_says_when_there_is_room_to_write(void **state ATTR_UNUSED)
+static void it_says_when_there_is_room_to_write(void **)
 {
 	watch_it(WATCH_WRITE);
 	loop_uv_run(f.loop);
 	assert_int_equal(f.events, WATCH_WRITE);
 }
 
-static void it_is_quiet_when_nothing_is_asked_for(void **state ATTR_UNUSED)
+static void it_is_quiet_when_nothing_is_asked_for(void **)
 {
 	assert_int_equal(write(f.fd[1], "x", 1), 1);
 	watch_it(WATCH_READ);
@@ -93,7 +93,7 @@ static void it_is_quiet_when_nothing_is_asked_for(void **state ATTR_UNUSED)
 	assert_int_equal(f.calls, 1);
 }
 
-static void the_other_end_going_is_something_to_read(void **state ATTR_UNUSED)
+static void the_other_end_going_is_something_to_read(void **)
 {
 	watch_it(WATCH_READ);
 	shutdown(f.fd[1], SHUT_RDWR);
@@ -101,7 +101,7 @@ static void the_other_end_going_is_something_to_read(void **state ATTR_UNUSED)
 	assert_true(f.events & (WATCH_READ | WATCH_ERROR));
 }
 
-static void it_may_be_freed_inside_its_call(void **state ATTR_UNUSED)
+static void it_may_be_freed_inside_its_call(void **)
 {
 	f.free_inside = true;
 	assert_int_equal(write(f.fd[1], "x", 1), 1);

@@ -226,7 +226,7 @@ static void assert_refused(struct credential *client, struct credential *server,
 	assert_error(&f.err[SERVER], code, words);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .dir = tempdir_make(),
 			      .trust.grace_ms = 3 * HOUR_MS };
@@ -236,7 +236,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	forget_peers();
 	while (f.n)
@@ -246,8 +246,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void key_holders_connect_at_any_clock_difference(
-	void **state ATTR_UNUSED)
+static void key_holders_connect_at_any_clock_difference(void **)
 {
 	static const int64_t skews_s[] = { 0, 3650 * DAY_S, -18000 * DAY_S };
 
@@ -261,7 +260,7 @@ static void key_holders_connect_at_any_clock_difference(
 	}
 }
 
-static void another_cluster_is_refused(void **state ATTR_UNUSED)
+static void another_cluster_is_refused(void **)
 {
 	struct credential *other = holder("other", "2", NULL);
 
@@ -272,7 +271,7 @@ static void another_cluster_is_refused(void **state ATTR_UNUSED)
 	assert_error(&f.err[CLIENT], -EACCES, "belongs to another cluster");
 }
 
-static void the_principal_travels_in_the_certificate(void **state ATTR_UNUSED)
+static void the_principal_travels_in_the_certificate(void **)
 {
 	const schema_bytes path = { "/team/a", 7 };
 	struct credential *worker =
@@ -295,7 +294,7 @@ static void the_principal_travels_in_the_certificate(void **state ATTR_UNUSED)
 		-EAGAIN);
 }
 
-static void revocation_ends_old_and_new_connections(void **state ATTR_UNUSED)
+static void revocation_ends_old_and_new_connections(void **)
 {
 	static const uint64_t revoked[] = { 9, 7, 3 }, users[] = { 12, 11 };
 	const struct principal principals[] = {
@@ -324,7 +323,7 @@ static void revocation_ends_old_and_new_connections(void **state ATTR_UNUSED)
 		f.master));
 }
 
-static void grace_applies_only_without_a_leader(void **state ATTR_UNUSED)
+static void grace_applies_only_without_a_leader(void **)
 {
 	struct credential *c = host((struct principal){ 0 });
 	struct credential *worker = holder("worker", "1", NULL);
@@ -349,7 +348,7 @@ static void grace_applies_only_without_a_leader(void **state ATTR_UNUSED)
 	assert_refused(c, worker, -EKEYEXPIRED, "expired");
 }
 
-static void a_skewed_clock_is_named(void **state ATTR_UNUSED)
+static void a_skewed_clock_is_named(void **)
 {
 	struct credential *c = host((struct principal){ 0 });
 	struct credential *fresh = keep(credential_new());
@@ -368,11 +367,9 @@ static void a_skewed_clock_is_named(void **state ATTR_UNUSED)
 	assert_error(&err, -EACCES, "clock is 10 minutes ahead");
 }
 
-static enum credential_psk_kind find_psk(void *owner ATTR_UNUSED,
-					 const char *name,
+static enum credential_psk_kind find_psk(void *, const char *name,
 					 uint8_t psk[SECRET_KEY_LEN],
-					 struct principal *p,
-					 msgpack_zone *zone ATTR_UNUSED,
+					 struct principal *p, msgpack_zone *,
 					 struct err *refusal)
 {
 	if (strcmp(name, "old") == 0)
@@ -391,7 +388,7 @@ static struct credential *token(const char *name, int secret)
 	return keep(credential_from_psk(name, psk));
 }
 
-static void a_pre_shared_key_authenticates_both_ends(void **state ATTR_UNUSED)
+static void a_pre_shared_key_authenticates_both_ends(void **)
 {
 	struct credential *c = host((struct principal){ 0 });
 
@@ -411,7 +408,7 @@ static void a_pre_shared_key_authenticates_both_ends(void **state ATTR_UNUSED)
 	assert_true(connects(c, f.master));
 }
 
-static void a_stored_credential_works_unless_damaged(void **state ATTR_UNUSED)
+static void a_stored_credential_works_unless_damaged(void **)
 {
 	struct credential *c = keep(credential_new());
 	size_t len;
@@ -431,7 +428,7 @@ static void a_stored_credential_works_unless_damaged(void **state ATTR_UNUSED)
 	free(bytes);
 }
 
-static void a_changed_certificate_is_refused(void **state ATTR_UNUSED)
+static void a_changed_certificate_is_refused(void **)
 {
 	struct credential *c = keep(credential_new());
 	const struct enroll_reply reply = certify(c, (struct principal){ 0 });
@@ -446,7 +443,7 @@ static void a_changed_certificate_is_refused(void **state ATTR_UNUSED)
 	assert_refused(c, f.master, -EACCES, "another cluster");
 }
 
-static void processes_connect_throughout_a_rotation(void **state ATTR_UNUSED)
+static void processes_connect_throughout_a_rotation(void **)
 {
 	struct credential *old = holder("old", "1", NULL);
 	struct credential *both = holder("both", "12", NULL);
@@ -488,7 +485,7 @@ static void processes_connect_throughout_a_rotation(void **state ATTR_UNUSED)
 	assert_false(credential_has_key(f.master, retired));
 }
 
-static void a_reload_never_loses_the_active_key(void **state ATTR_UNUSED)
+static void a_reload_never_loses_the_active_key(void **)
 {
 	struct credential *old = holder("old", "1", NULL);
 	const uint64_t generation = credential_generation(f.master);
@@ -503,7 +500,7 @@ static void a_reload_never_loses_the_active_key(void **state ATTR_UNUSED)
 	assert_true(connects(holder("fresh", "2", NULL), f.master));
 }
 
-static void stored_values_move_to_the_active_key(void **state ATTR_UNUSED)
+static void stored_values_move_to_the_active_key(void **)
 {
 	uint8_t old[6 + SECRET_OVERHEAD], fresh[sizeof(old)], plain[6];
 	struct keyring ring;
@@ -567,7 +564,7 @@ static void add_ca(const char *name, EVP_PKEY *key, const char *constraints)
 	EVP_PKEY_free(key);
 }
 
-static void an_own_ca_replaces_the_derived_one(void **state ATTR_UNUSED)
+static void an_own_ca_replaces_the_derived_one(void **)
 {
 	static const char *const names[] = { "rsa", "ec", "ed" };
 	struct credential *derived = f.master, *c = NULL;
@@ -589,7 +586,7 @@ static void an_own_ca_replaces_the_derived_one(void **state ATTR_UNUSED)
 		       "CA's certificate expired");
 }
 
-static void an_own_ca_is_replaced_without_a_restart(void **state ATTR_UNUSED)
+static void an_own_ca_is_replaced_without_a_restart(void **)
 {
 	uint64_t ids[CREDENTIAL_IDS_MAX], retired;
 	struct credential *old, *c;
@@ -615,7 +612,7 @@ static void an_own_ca_is_replaced_without_a_restart(void **state ATTR_UNUSED)
 	assert_refused(old, f.master, -EACCES, "CAs do not match");
 }
 
-static void a_renewed_ca_may_have_another_subject(void **state ATTR_UNUSED)
+static void a_renewed_ca_may_have_another_subject(void **)
 {
 	EVP_PKEY *key = EVP_EC_gen("P-256");
 	struct credential *behind, *c;
@@ -641,7 +638,7 @@ static void assert_bad_ca(const char *name, int code, const char *words)
 	assert_error(&err, code, words);
 }
 
-static void unusable_ca_files_are_explained(void **state ATTR_UNUSED)
+static void unusable_ca_files_are_explained(void **)
 {
 	assert_bad_ca("none", -ENOENT, "cluster.ca-cert-file");
 	add_ca("leaf", EVP_EC_gen("P-256"), "CA:FALSE");
@@ -673,7 +670,7 @@ static void *use_credential(void *arg)
 	return NULL;
 }
 
-static void a_forked_child_can_connect(void **state ATTR_UNUSED)
+static void a_forked_child_can_connect(void **)
 {
 	struct credential *c = holder("command", "1", NULL);
 	struct credential_user user = { .stop = false };

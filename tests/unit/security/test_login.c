@@ -36,7 +36,7 @@ static void write_token(const char *masters)
 	free(text);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char *text;
 
@@ -51,7 +51,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	login_free(f.login);
 	f.login = NULL;
@@ -91,7 +91,7 @@ static enum login_kind kind_for(enum login_use use, const char *set)
 	return f.login->kind;
 }
 
-static void the_most_specific_place_wins(void **state ATTR_UNUSED)
+static void the_most_specific_place_wins(void **)
 {
 	char *token = token_for("variable:1");
 	char *set = mem_printf("cluster.token-file=%s", f.token_file);
@@ -111,14 +111,14 @@ static void the_most_specific_place_wins(void **state ATTR_UNUSED)
 	free(token);
 }
 
-static void a_command_on_a_master_uses_the_key(void **state ATTR_UNUSED)
+static void a_command_on_a_master_uses_the_key(void **)
 {
 	assert_int_equal(kind_for(LOGIN_FOR_ADMIN, NULL), LOGIN_CLUSTER_KEY);
 	assert_int_equal(kind_for(LOGIN_FOR_PROGRAM, NULL), LOGIN_CLUSTER_KEY);
 	assert_int_equal(kind_for(LOGIN_FOR_MOUNTPOINT, NULL), LOGIN_TOKEN);
 }
 
-static void a_bad_token_never_falls_back_to_the_key(void **state ATTR_UNUSED)
+static void a_bad_token_never_falls_back_to_the_key(void **)
 {
 	assert_int_equal(kind_for(LOGIN_FOR_ADMIN, NULL), LOGIN_CLUSTER_KEY);
 	setenv(LOGIN_TOKEN_ENV, "nonsense", 1);
@@ -127,7 +127,7 @@ static void a_bad_token_never_falls_back_to_the_key(void **state ATTR_UNUSED)
 	assert_null(strstr(f.err.msg, "nonsense"));
 }
 
-static void a_key_in_a_pipe_is_read_only_once(void **state ATTR_UNUSED)
+static void a_key_in_a_pipe_is_read_only_once(void **)
 {
 	char text[2 * SECRET_KEY_LEN];
 	int ends[2];
@@ -159,7 +159,7 @@ static bool has_public_key(const uint8_t *expected)
 	return memcmp(key, expected, sizeof(key)) == 0;
 }
 
-static void an_identity_lasts_until_another_token(void **state ATTR_UNUSED)
+static void an_identity_lasts_until_another_token(void **)
 {
 	uint8_t key[CREDENTIAL_PUBLIC_KEY_LEN];
 
@@ -181,7 +181,7 @@ static void an_identity_lasts_until_another_token(void **state ATTR_UNUSED)
 	assert_false(has_public_key(key));
 }
 
-static void a_truncated_credential_is_replaced(void **state ATTR_UNUSED)
+static void a_truncated_credential_is_replaced(void **)
 {
 	assert_int_equal(open_as(LOGIN_FOR_WORKER, NULL), 0);
 	assert_int_equal(login_store(f.login, &f.err), 0);

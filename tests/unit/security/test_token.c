@@ -34,7 +34,7 @@ static void expect_error(const char *text, size_t len, const char *words)
 		fail_msg("%zu characters: %s", len, err.msg);
 }
 
-static void any_addresses_survive_in_one_plain_word(void **state ATTR_UNUSED)
+static void any_addresses_survive_in_one_plain_word(void **)
 {
 	struct join_token t = sample, parsed;
 
@@ -52,7 +52,7 @@ static void any_addresses_survive_in_one_plain_word(void **state ATTR_UNUSED)
 	}
 }
 
-static void tokens_are_read_as_people_save_them(void **state ATTR_UNUSED)
+static void tokens_are_read_as_people_save_them(void **)
 {
 	static const char *const around[][2] = {
 		{ "", "\n" },
@@ -79,7 +79,7 @@ static void tokens_are_read_as_people_save_them(void **state ATTR_UNUSED)
 	free(text);
 }
 
-static void each_fault_has_its_message(void **state ATTR_UNUSED)
+static void each_fault_has_its_message(void **)
 {
 	char *text = join_token_format(&sample), other[4000];
 	const size_t len = strlen(text);
@@ -103,7 +103,7 @@ static void each_fault_has_its_message(void **state ATTR_UNUSED)
 	free(text);
 }
 
-static void pre_shared_keys_depend_on_the_secret(void **state ATTR_UNUSED)
+static void pre_shared_keys_depend_on_the_secret(void **)
 {
 	uint8_t a[SECRET_KEY_LEN], b[SECRET_KEY_LEN];
 	char name[CREDENTIAL_PSK_NAME_MAX];
@@ -121,7 +121,7 @@ static void pre_shared_keys_depend_on_the_secret(void **state ATTR_UNUSED)
 }
 
 /* Otherwise a worker of release 0.3.0 would refuse the leader's tickets. */
-static void principals_are_hashed_as_in_0_3_0(void **state ATTR_UNUSED)
+static void principals_are_hashed_as_in_0_3_0(void **)
 {
 	static const uint8_t released[] = { 0x9f, 1,    0xa0, 0,   0,    0x90,
 					    0xc2, 0xc2, 0,    0,   0x90, 0,

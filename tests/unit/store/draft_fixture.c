@@ -33,12 +33,12 @@ static struct {
 	struct script_step {
 		enum script_step_kind kind;
 		uint64_t draft, edit_seq;
-	} * steps;
+	} *steps;
 } script;
 
 static int n_replies, reply_code;
 
-static void on_reply(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_reply(struct store_draft_req *, int code)
 {
 	n_replies++;
 	reply_code = code;

@@ -19,15 +19,14 @@ struct fixture f;
 
 static const uint8_t cluster[] = "cluster of tests";
 
-static void on_failed(void *owner ATTR_UNUSED, const char *dir,
-		      const struct err *err)
+static void on_failed(void *, const char *dir, const struct err *err)
 {
 	assert_string_equal(dir, f.dir);
 	assert_true(err->code < 0 && err->msg[0]);
 	f.failures++;
 }
 
-static void on_let_go(void *owner ATTR_UNUSED, const uint64_t *files, size_t n)
+static void on_let_go(void *, const uint64_t *files, size_t n)
 {
 	size_t i;
 
@@ -63,7 +62,7 @@ void store_start(void)
 	store_on_recall(f.store, on_let_go, NULL);
 }
 
-static void on_last(struct task *t ATTR_UNUSED)
+static void on_last(struct task *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -103,7 +102,7 @@ void store_crash(void)
 	assert_int_equal(system(command), 0);
 }
 
-int setup(void **state ATTR_UNUSED)
+int setup(void **)
 {
 	f = (struct fixture){
 		.capacity = 64 * MIB,
@@ -118,7 +117,7 @@ int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-int teardown(void **state ATTR_UNUSED)
+int teardown(void **)
 {
 	if (f.store)
 		store_stop();
@@ -265,8 +264,7 @@ bool is_complete(uint64_t file)
 
 static char found[512], wanted[32];
 
-static int match(const char *path, const struct stat *st ATTR_UNUSED,
-		 int type ATTR_UNUSED, struct FTW *ftw)
+static int match(const char *path, const struct stat *, int, struct FTW *ftw)
 {
 	if (strncmp(path + ftw->base, wanted, strlen(wanted)) == 0)
 		snprintf(found, sizeof(found), "%s", path);
@@ -295,8 +293,7 @@ void flip_bit(const char *path, uint64_t offset)
 
 static uint64_t usage;
 
-static int add_usage(const char *path ATTR_UNUSED, const struct stat *st,
-		     int type ATTR_UNUSED, struct FTW *ftw ATTR_UNUSED)
+static int add_usage(const char *, const struct stat *st, int, struct FTW *)
 {
 	usage += (uint64_t)st->st_blocks * 512;
 	return 0;

@@ -16,8 +16,7 @@ static struct store_totals totals(void)
 	return t;
 }
 
-static void unclean_files_are_not_granted_until_checked(
-	void **state ATTR_UNUSED)
+static void unclean_files_are_not_granted_until_checked(void **)
 {
 	fill(1, 300 * KIB);
 	store_crash();
@@ -30,8 +29,7 @@ static void unclean_files_are_not_granted_until_checked(
 	store_release(f.store, 1);
 }
 
-static void small_files_are_checked_when_they_are_wanted(
-	void **state ATTR_UNUSED)
+static void small_files_are_checked_when_they_are_wanted(void **)
 {
 	int fd;
 
@@ -49,7 +47,7 @@ static void small_files_are_checked_when_they_are_wanted(
 	assert_int_equal(totals().unverified, 0);
 }
 
-static void after_a_clean_stop_nothing_is_lent_unseen(void **state ATTR_UNUSED)
+static void after_a_clean_stop_nothing_is_lent_unseen(void **)
 {
 	fill(1, 3 * MIB);
 	fill(2, 3 * MIB);
@@ -73,7 +71,7 @@ static void after_a_clean_stop_nothing_is_lent_unseen(void **state ATTR_UNUSED)
 	store_release(f.store, 3);
 }
 
-static void the_check_drops_what_is_wrong(void **state ATTR_UNUSED)
+static void the_check_drops_what_is_wrong(void **)
 {
 	uint64_t i;
 
@@ -93,7 +91,7 @@ static void the_check_drops_what_is_wrong(void **state ATTR_UNUSED)
 }
 
 /* A read of a few bytes, whose chunk is damaged elsewhere. */
-static void until_then_each_read_checks_whole_chunks(void **state ATTR_UNUSED)
+static void until_then_each_read_checks_whole_chunks(void **)
 {
 	struct store_req req = { .file = 1, .offset = 100, .len = 10 };
 	char buf[10];
@@ -110,7 +108,7 @@ static void until_then_each_read_checks_whole_chunks(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 1);
 }
 
-static void what_is_lost_is_found_out_at_the_start(void **state ATTR_UNUSED)
+static void what_is_lost_is_found_out_at_the_start(void **)
 {
 	fill(1, 4096);
 	fill(2, 4096);
@@ -123,8 +121,7 @@ static void what_is_lost_is_found_out_at_the_start(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 0);
 }
 
-static void a_stop_before_the_end_of_the_check_is_not_clean(
-	void **state ATTR_UNUSED)
+static void a_stop_before_the_end_of_the_check_is_not_clean(void **)
 {
 	uint64_t i;
 
@@ -142,7 +139,7 @@ static void a_stop_before_the_end_of_the_check_is_not_clean(
 	assert_int_equal(totals().unverified, 0);
 }
 
-static void new_files_need_no_check(void **state ATTR_UNUSED)
+static void new_files_need_no_check(void **)
 {
 	fill(1, 4096);
 	store_crash();
@@ -152,8 +149,7 @@ static void new_files_need_no_check(void **state ATTR_UNUSED)
 	store_release(f.store, 2);
 }
 
-static void a_half_filled_file_is_checked_and_completed(
-	void **state ATTR_UNUSED)
+static void a_half_filled_file_is_checked_and_completed(void **)
 {
 	fill_range(1, 2 * MIB + 1, 0, MIB);
 	store_crash();
@@ -184,7 +180,7 @@ static bool is_verified_after_reading(uint64_t offset, size_t len)
 	return !store_file_state(f.store, 1, &st) && st.verified;
 }
 
-static void the_rest_is_verified_after_an_eighth(void **state ATTR_UNUSED)
+static void the_rest_is_verified_after_an_eighth(void **)
 {
 	restart_with_a_large_file();
 	assert_false(store_verify_on_demand(f.store, 1));
@@ -194,7 +190,7 @@ static void the_rest_is_verified_after_an_eighth(void **state ATTR_UNUSED)
 	assert_true(is_verified_after_reading(9 * MIB, 2 * MIB));
 }
 
-static void damage_between_reads_is_found(void **state ATTR_UNUSED)
+static void damage_between_reads_is_found(void **)
 {
 	restart_with_a_large_file();
 	flip_bit(backing_path(1), 2 * MIB);
@@ -205,7 +201,7 @@ static void damage_between_reads_is_found(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 1);
 }
 
-static void a_hot_page_pays_for_the_rest(void **state ATTR_UNUSED)
+static void a_hot_page_pays_for_the_rest(void **)
 {
 	unsigned reads = 0;
 
@@ -216,7 +212,7 @@ static void a_hot_page_pays_for_the_rest(void **state ATTR_UNUSED)
 	assert_int_equal(reads, LARGE / STORE_PAGE);
 }
 
-static void random_reads_count_more_than_a_scan(void **state ATTR_UNUSED)
+static void random_reads_count_more_than_a_scan(void **)
 {
 	restart_with_a_large_file();
 	store_verify_on_demand(f.store, 1);
@@ -225,7 +221,7 @@ static void random_reads_count_more_than_a_scan(void **state ATTR_UNUSED)
 	assert_true(is_verified_after_reading(MIB / 4, 512));
 }
 
-static void reads_alone_verify_only_with_every_page(void **state ATTR_UNUSED)
+static void reads_alone_verify_only_with_every_page(void **)
 {
 	restart_with_a_large_file();
 	for (unsigned i = 0; i < 64; i++)

@@ -13,7 +13,7 @@
 #include "store/drafts/drafts.h"
 #include "store/tiers/medium.h"
 
-#define WRAP(name) extern __typeof__(name) __wrap_##name, __real_##name
+#define WRAP(name) extern typeof(name) __wrap_##name, __real_##name
 
 WRAP(preadv);
 WRAP(medium_suits_direct_reads);
@@ -37,14 +37,13 @@ ssize_t __wrap_preadv(int fd, const struct iovec *iov, int n, off_t offset)
 	return refuses ? -1 : __real_preadv(fd, iov, n, offset);
 }
 
-bool __wrap_medium_suits_direct_reads(int dir_fd ATTR_UNUSED)
+bool __wrap_medium_suits_direct_reads(int)
 {
 	return true;
 }
 
 /* The pages are really in memory, and dirty at first. */
-bool __wrap_page_cache_seems_to_have(int fd, uint64_t offset ATTR_UNUSED,
-				     uint64_t len ATTR_UNUSED)
+bool __wrap_page_cache_seems_to_have(int fd, uint64_t, uint64_t)
 {
 	if (probed)
 		*probed = fcntl(fd, F_DUPFD_CLOEXEC, 0);
@@ -77,7 +76,7 @@ static unsigned epoch(uint64_t size)
 	return direct_reads;
 }
 
-static void any_range_takes_one_request(void **state ATTR_UNUSED)
+static void any_range_takes_one_request(void **)
 {
 	static const struct {
 		uint64_t size, offset, len;
@@ -92,7 +91,7 @@ static void any_range_takes_one_request(void **state ATTR_UNUSED)
 		{ STORE_PAGE + 5, STORE_PAGE - 7, 12 },
 	};
 	static const size_t shifts[] = { 0, 1, 4095 };
-	static _Alignas(4096) char got[3 * STORE_PAGE], want[3 * STORE_PAGE];
+	static alignas(4096) char got[3 * STORE_PAGE], want[3 * STORE_PAGE];
 	uint64_t file = 0;
 
 	start_with_memory(0);
@@ -114,7 +113,7 @@ static void any_range_takes_one_request(void **state ATTR_UNUSED)
 		}
 }
 
-static void a_few_bytes_of_an_unverified_file_are_read(void **state ATTR_UNUSED)
+static void a_few_bytes_of_an_unverified_file_are_read(void **)
 {
 	fill(1, STORE_PAGE + 50);
 	start_with_memory(0);
@@ -123,7 +122,7 @@ static void a_few_bytes_of_an_unverified_file_are_read(void **state ATTR_UNUSED)
 	assert_int_equal(direct_reads, 2);
 }
 
-static void damage_in_any_part_is_found(void **state ATTR_UNUSED)
+static void damage_in_any_part_is_found(void **)
 {
 	static const uint64_t places[] = { 0, 5000, STORE_PAGE, 299990,
 					   299999 };
@@ -141,7 +140,7 @@ static void damage_in_any_part_is_found(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 0);
 }
 
-static void data_that_fits_enters_the_page_cache(void **state ATTR_UNUSED)
+static void data_that_fits_enters_the_page_cache(void **)
 {
 	start_with_memory(2000 * KIB);
 	fill(1, 2000 * KIB);
@@ -153,7 +152,7 @@ static void data_that_fits_enters_the_page_cache(void **state ATTR_UNUSED)
 	assert_int_equal(epoch(2000 * KIB), 10);
 }
 
-static void only_the_hot_part_of_larger_data_does(void **state ATTR_UNUSED)
+static void only_the_hot_part_of_larger_data_does(void **)
 {
 	start_with_memory(MIB);
 	fill(1, 2000 * KIB);
@@ -164,8 +163,7 @@ static void only_the_hot_part_of_larger_data_does(void **state ATTR_UNUSED)
 }
 
 /* A simulated store uses the fallback for kernels without RESOLVE_CACHED. */
-static void an_inode_unused_for_long_is_left_to_a_thread(
-	void **state ATTR_UNUSED)
+static void an_inode_unused_for_long_is_left_to_a_thread(void **)
 {
 	int fd;
 
@@ -180,14 +178,14 @@ static void an_inode_unused_for_long_is_left_to_a_thread(
 	store_release(f.store, 1);
 }
 
-static void on_draft(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_draft(struct store_draft_req *, int code)
 {
 	assert_int_equal(code, 0);
 }
 
-static void an_upload_bypasses_the_page_cache(void **state ATTR_UNUSED)
+static void an_upload_bypasses_the_page_cache(void **)
 {
-	static _Alignas(4096) char got[4 * MIB], want[4 * MIB];
+	static alignas(4096) char got[4 * MIB], want[4 * MIB];
 	const struct store_draft_start start = { .draft = 1, .ino = 1 };
 	const struct store_edit edit = { STORE_WRITE, 0, sizeof(want), want };
 	struct store_draft_req req = { 1, &edit, 1, .first = 1 };
@@ -223,9 +221,9 @@ static void read_start_of_draft(void *to, size_t len)
 	sim_run(f.loop, 0);
 }
 
-static void a_partly_cached_range_starts_no_read_ahead(void **s ATTR_UNUSED)
+static void a_partly_cached_range_starts_no_read_ahead(void **)
 {
-	static _Alignas(4096) char bytes[5 * MIB];
+	static alignas(4096) char bytes[5 * MIB];
 	const struct store_draft_start start = { .draft = 1, .ino = 1 };
 	const struct store_edit edit = { STORE_WRITE, 0, sizeof(bytes), bytes };
 	struct store_draft_req req = { 1, &edit, 1, .first = 1 };

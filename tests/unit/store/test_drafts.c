@@ -66,7 +66,7 @@ static void restart(void)
 	store_start();
 }
 
-static void random_edits_match_the_model(void **state ATTR_UNUSED)
+static void random_edits_match_the_model(void **)
 {
 	enum { STEPS = 120 };
 	uint64_t seed;
@@ -90,7 +90,7 @@ static void random_edits_match_the_model(void **state ATTR_UNUSED)
 	}
 }
 
-static void holes_cost_nothing(void **state ATTR_UNUSED)
+static void holes_cost_nothing(void **)
 {
 	const uint64_t tib = UINT64_C(1) << 40;
 	const struct store_edit edit = { STORE_RESIZE, tib, 0, NULL };
@@ -112,8 +112,7 @@ static void holes_cost_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(req.hole, tib / 2 - 11);
 }
 
-static void earlier_contents_stay_readable_after_many_edits(
-	void **state ATTR_UNUSED)
+static void earlier_contents_stay_readable_after_many_edits(void **)
 {
 	enum { CALLS = 2000, EACH = 100, LEN = 64, SIZE = 4 << 20 };
 	char *bytes = mem_alloc(SIZE);
@@ -178,19 +177,19 @@ static unsigned reopen(unsigned times, uint64_t length, size_t len,
 	return copies;
 }
 
-static void a_local_base_is_not_copied(void **state ATTR_UNUSED)
+static void a_local_base_is_not_copied(void **)
 {
 	assert_int_equal(reopen(1000, 100, 2000, true), 0);
 }
 
-static void overwritten_data_does_not_accumulate(void **state ATTR_UNUSED)
+static void overwritten_data_does_not_accumulate(void **)
 {
 	assert_in_range(reopen(200, MIB, 100 * KIB, false), 5, 12);
 }
 
 /* ---- conversion to cached files ---- */
 
-static void a_file_written_in_order_is_renamed(void **state ATTR_UNUSED)
+static void a_file_written_in_order_is_renamed(void **)
 {
 	static const uint64_t sizes[] = { 1, 100000, 3 * MIB + 1 };
 	struct stat before, after;
@@ -223,7 +222,7 @@ static void a_file_written_in_order_is_renamed(void **state ATTR_UNUSED)
 	assert_null(draft_path(9, false));
 }
 
-static void a_draft_is_cached_only_within_its_quota(void **state ATTR_UNUSED)
+static void a_draft_is_cached_only_within_its_quota(void **)
 {
 	f.rules = (struct store_rules){ .group = 1, .quota = 3 * MIB };
 	drop(1, put_all(1, 1, 2 * MIB), 1);
@@ -235,7 +234,7 @@ static void a_draft_is_cached_only_within_its_quota(void **state ATTR_UNUSED)
 
 /* ---- free space ---- */
 
-static void drafts_evict_and_are_not_evicted(void **state ATTR_UNUSED)
+static void drafts_evict_and_are_not_evicted(void **)
 {
 	uint64_t file, edit_seq;
 
@@ -271,7 +270,7 @@ static bool write_never_fits(uint64_t draft, size_t n, size_t len)
 	return req.never_fits;
 }
 
-static void enospc_reports_whether_waiting_can_help(void **state ATTR_UNUSED)
+static void enospc_reports_whether_waiting_can_help(void **)
 {
 	f.capacity = 8 * MIB;
 	restart();
@@ -297,7 +296,7 @@ static int write_with_pins(uint64_t draft, uint64_t number, size_t len)
 	return rv;
 }
 
-static void pinned_files_go_last_and_newest_first(void **state ATTR_UNUSED)
+static void pinned_files_go_last_and_newest_first(void **)
 {
 	uint64_t files[STORE_EVICTED_PINS];
 
@@ -340,7 +339,7 @@ static void start_with(const struct store_dir *dirs, unsigned n,
 	assert_int_equal(store_open(&f.store, &o, NULL), 0);
 }
 
-static void the_tables_respect_their_memory_limit(void **state ATTR_UNUSED)
+static void the_tables_respect_their_memory_limit(void **)
 {
 	const struct store_dir dir = { .path = f.dir, .capacity = f.capacity };
 	uint64_t i;
@@ -353,7 +352,7 @@ static void the_tables_respect_their_memory_limit(void **state ATTR_UNUSED)
 	assert_true(write_never_fits(2, 1100, 1));
 }
 
-static void drafts_use_memory_only_without_a_disk(void **s ATTR_UNUSED)
+static void drafts_use_memory_only_without_a_disk(void **)
 {
 	char *fast = mem_printf("%s/fast", f.parent);
 	const struct store_dir dirs[] = {
@@ -370,7 +369,7 @@ static void drafts_use_memory_only_without_a_disk(void **s ATTR_UNUSED)
 	free(fast);
 }
 
-static void drafts_are_hidden_from_another_cluster(void **state ATTR_UNUSED)
+static void drafts_are_hidden_from_another_cluster(void **)
 {
 	static const uint8_t other[16] = "another cluster";
 	const uint8_t *ours = f.cluster;
@@ -398,8 +397,7 @@ static void restore_cluster(uint8_t random)
 	f.cluster = NULL;
 }
 
-static void inherited_drafts_stay_unless_fully_persisted(
-	void **state ATTR_UNUSED)
+static void inherited_drafts_stay_unless_fully_persisted(void **)
 {
 	enum { PERSISTED = 1, EDITED, UNKNOWN };
 	const uint8_t *original = f.cluster;
@@ -429,7 +427,7 @@ static void inherited_drafts_stay_unless_fully_persisted(
 
 /* ---- damage ---- */
 
-static void corrupt_data_is_neither_served_nor_cached(void **state ATTR_UNUSED)
+static void corrupt_data_is_neither_served_nor_cached(void **)
 {
 	const uint64_t edit_seq = put_all(1, 1, MIB);
 
@@ -445,7 +443,7 @@ static void corrupt_data_is_neither_served_nor_cached(void **state ATTR_UNUSED)
 	assert_false(is_complete(1));
 }
 
-static void a_flipped_bit_in_a_log_is_detected(void **state ATTR_UNUSED)
+static void a_flipped_bit_in_a_log_is_detected(void **)
 {
 	struct store_draft_state known;
 	unsigned refused = 0;
@@ -476,7 +474,7 @@ static void a_flipped_bit_in_a_log_is_detected(void **state ATTR_UNUSED)
 	free(path);
 }
 
-static void edits_after_a_torn_edit_never_reappear(void **s ATTR_UNUSED)
+static void edits_after_a_torn_edit_never_reappear(void **)
 {
 	struct stat st;
 
@@ -564,7 +562,7 @@ static size_t count_draft_files(void)
 	return n;
 }
 
-static void a_joined_draft_outlives_its_parts(void **state ATTR_UNUSED)
+static void a_joined_draft_outlives_its_parts(void **)
 {
 	size_t len;
 	char *want = joined_content(&len);
@@ -588,7 +586,7 @@ static void a_joined_draft_outlives_its_parts(void **state ATTR_UNUSED)
 	free(want);
 }
 
-static void a_joined_draft_can_be_modified(void **state ATTR_UNUSED)
+static void a_joined_draft_can_be_modified(void **)
 {
 	const uint64_t at = 3 * MIB - 200 * KIB; /* up to a region's end */
 	size_t len;
@@ -604,7 +602,7 @@ static void a_joined_draft_can_be_modified(void **state ATTR_UNUSED)
 	free(want);
 }
 
-static void an_unfinished_join_leaves_nothing(void **state ATTR_UNUSED)
+static void an_unfinished_join_leaves_nothing(void **)
 {
 	struct store_draft_req req = { .draft = JOINED,
 				       .part = 4,
@@ -624,7 +622,7 @@ static void an_unfinished_join_leaves_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(count_draft_files(), 0);
 }
 
-static void nothing_is_joined_on_a_failed_disk(void **state ATTR_UNUSED)
+static void nothing_is_joined_on_a_failed_disk(void **)
 {
 	struct store_draft_req req = { .draft = JOINED,
 				       .part = PARTS,

@@ -86,7 +86,7 @@ WRAP(int, unlinkat, int dir, const char *path, int flags)
 					: __real_unlinkat(dir, path, flags);
 }
 
-WRAP(int, fdatasync, int fd ATTR_UNUSED)
+WRAP(int, fdatasync, int)
 {
 	file_syncs++;
 	errno = EIO;
@@ -96,7 +96,7 @@ WRAP(int, fdatasync, int fd ATTR_UNUSED)
 	return -1;
 }
 
-WRAP(int, fsync, int fd ATTR_UNUSED)
+WRAP(int, fsync, int)
 {
 	folder_syncs++;
 	while (holds_folder)
@@ -104,13 +104,12 @@ WRAP(int, fsync, int fd ATTR_UNUSED)
 	return fails() ? -1 : 0;
 }
 
-WRAP(int, syncfs, int fd ATTR_UNUSED)
+WRAP(int, syncfs, int)
 {
 	return 0;
 }
 
-WRAP(int, sync_file_range, int fd ATTR_UNUSED, off_t at, off_t len,
-     unsigned flags)
+WRAP(int, sync_file_range, int, off_t at, off_t len, unsigned flags)
 {
 	if (forbids_waits) {
 		errno = EPERM;
@@ -123,7 +122,7 @@ WRAP(int, sync_file_range, int fd ATTR_UNUSED, off_t at, off_t len,
 	return wait_error ? -1 : 0;
 }
 
-WRAP(int, posix_fadvise, int fd ATTR_UNUSED, off_t at, off_t len, int advice)
+WRAP(int, posix_fadvise, int, off_t at, off_t len, int advice)
 {
 	if (advice == POSIX_FADV_DONTNEED) {
 		dropped_to = (uint64_t)(at + len);
@@ -132,12 +131,12 @@ WRAP(int, posix_fadvise, int fd ATTR_UNUSED, off_t at, off_t len, int advice)
 	return 0;
 }
 
-WRAP(uint64_t, memory_unused, const char *root ATTR_UNUSED)
+WRAP(uint64_t, memory_unused, const char *)
 {
 	return unused_memory;
 }
 
-WRAP(int, fstatfs, int fd ATTR_UNUSED, struct statfs *st)
+WRAP(int, fstatfs, int, struct statfs *st)
 {
 	*st = (struct statfs){ 0 };
 	return 0;
@@ -215,7 +214,7 @@ static void finish_script(unsigned from)
 	end();
 }
 
-static void kill_at(unsigned call, unsigned point ATTR_UNUSED)
+static void kill_at(unsigned call, unsigned)
 {
 	unsigned *steps = mmap(NULL, sizeof(*steps), PROT_READ | PROT_WRITE,
 			       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -240,7 +239,7 @@ static void kill_at(unsigned call, unsigned point ATTR_UNUSED)
 	munmap(steps, sizeof(*steps));
 }
 
-static void acknowledged_edits_survive_a_kill(void **state ATTR_UNUSED)
+static void acknowledged_edits_survive_a_kill(void **)
 {
 	at_many_points(kill_at);
 }
@@ -273,12 +272,12 @@ static void fail_at(unsigned call, unsigned point)
 	finish_script(0);
 }
 
-static void synced_edits_survive_disk_errors(void **state ATTR_UNUSED)
+static void synced_edits_survive_disk_errors(void **)
 {
 	at_many_points(fail_at);
 }
 
-static void a_failed_sync_cannot_be_retried(void **state ATTR_UNUSED)
+static void a_failed_sync_cannot_be_retried(void **)
 {
 	prepare();
 	start();
@@ -297,7 +296,7 @@ static void a_failed_sync_cannot_be_retried(void **state ATTR_UNUSED)
 
 /* The leader would treat a damaged draft as lost, including its synced edits.
  */
-static void truncation_after_a_failed_sync_is_not_damage(void **s ATTR_UNUSED)
+static void truncation_after_a_failed_sync_is_not_damage(void **)
 {
 	struct store_draft_state st;
 
@@ -321,7 +320,7 @@ static int put_mib(uint64_t number, bool sync)
 	return draft_put(1, number, 1, (number - 1) * MIB, MIB, sync);
 }
 
-static void a_large_draft_leaves_the_page_cache(void **state ATTR_UNUSED)
+static void a_large_draft_leaves_the_page_cache(void **)
 {
 	prepare();
 	start();
@@ -339,7 +338,7 @@ static void a_large_draft_leaves_the_page_cache(void **state ATTR_UNUSED)
 	end();
 }
 
-static void free_memory_holds_a_draft_until_it_is_stored(void **s ATTR_UNUSED)
+static void free_memory_holds_a_draft_until_it_is_stored(void **)
 {
 	struct store_draft_req drop = { .draft = 1, .edit_seq = 24, .file = 1 };
 
@@ -378,7 +377,7 @@ static uint64_t mib_kept(uint64_t writer, uint64_t disk, uint64_t unused_mib)
 	return kept;
 }
 
-static void pages_stay_for_a_slow_disk_in_half_the_memory(void **s ATTR_UNUSED)
+static void pages_stay_for_a_slow_disk_in_half_the_memory(void **)
 {
 	assert_int_equal(mib_kept(50, 125, 4096), 1024);
 	assert_int_equal(mib_kept(1000, 125, 4096), 1024);
@@ -397,7 +396,7 @@ static void pages_stay_for_a_slow_disk_in_half_the_memory(void **s ATTR_UNUSED)
 }
 
 /* They may have been kept before the disk proved fast. */
-static void pages_of_a_fast_disk_go_when_memory_runs_out(void **s ATTR_UNUSED)
+static void pages_of_a_fast_disk_go_when_memory_runs_out(void **)
 {
 	assert_int_equal(mib_kept(1000, 3000, 0), 0);
 	assert_true(pages.disk_is_fast);
@@ -407,7 +406,7 @@ static void pages_of_a_fast_disk_go_when_memory_runs_out(void **s ATTR_UNUSED)
 }
 
 /* The kernel reports such an error only once. */
-static void a_failed_write_back_fails_the_next_sync(void **state ATTR_UNUSED)
+static void a_failed_write_back_fails_the_next_sync(void **)
 {
 	unsigned i = 1;
 
@@ -428,8 +427,7 @@ static void a_failed_write_back_fails_the_next_sync(void **state ATTR_UNUSED)
 	end();
 }
 
-static void a_forbidden_wait_is_not_a_failed_write_back(
-	void **state ATTR_UNUSED)
+static void a_forbidden_wait_is_not_a_failed_write_back(void **)
 {
 	unsigned i = 1;
 
@@ -464,7 +462,7 @@ static unsigned count_open_draft_files(void)
 }
 
 /* The kernel may forget the write-back error of a file that is closed. */
-static void unsynced_files_stay_open(void **state ATTR_UNUSED)
+static void unsynced_files_stay_open(void **)
 {
 	prepare();
 	start();
@@ -479,7 +477,7 @@ static void unsynced_files_stay_open(void **state ATTR_UNUSED)
 	assert_int_equal(count_open_draft_files(), 0);
 }
 
-static void files_that_cannot_stay_open_are_synced(void **state ATTR_UNUSED)
+static void files_that_cannot_stay_open_are_synced(void **)
 {
 	struct rlimit old, low;
 
@@ -497,7 +495,7 @@ static void files_that_cannot_stay_open_are_synced(void **state ATTR_UNUSED)
 	end();
 }
 
-static void a_full_disk_evicts_cached_files(void **state ATTR_UNUSED)
+static void a_full_disk_evicts_cached_files(void **)
 {
 	prepare();
 	start();
@@ -516,13 +514,13 @@ static void a_full_disk_evicts_cached_files(void **state ATTR_UNUSED)
 
 static unsigned n_synced;
 
-static void on_synced(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_synced(struct store_draft_req *, int code)
 {
 	assert_int_equal(code, 0);
 	n_synced++;
 }
 
-static void small_files_sync_once_and_share_folder_syncs(void **s ATTR_UNUSED)
+static void small_files_sync_once_and_share_folder_syncs(void **)
 {
 	enum { FILES = 12 };
 	static char bytes[100000];

@@ -21,7 +21,7 @@ enum { STEPS = 40, SEEDS = 4, POINTS = 50 };
 /* Reports an unknown file system type, because powercut.h simulates one that
  * guarantees no more than POSIX does. */
 int __wrap_fstatfs(int fd, struct statfs *st);
-int __wrap_fstatfs(int fd ATTR_UNUSED, struct statfs *st)
+int __wrap_fstatfs(int, struct statfs *st)
 {
 	*st = (struct statfs){ 0 };
 	return 0;
@@ -82,7 +82,7 @@ static void cut_at(size_t calls, const size_t *ended, uint64_t seed)
 	teardown(NULL);
 }
 
-static void synced_edits_survive_a_power_cut(void **state ATTR_UNUSED)
+static void synced_edits_survive_a_power_cut(void **)
 {
 	const unsigned points = workload_share(POINTS);
 	size_t ended[STEPS];

@@ -141,7 +141,7 @@ static void end_with_threads(void)
 	tempdir_remove(f.parent);
 }
 
-static void drafts_that_share_a_log_do_not_interfere(void **state ATTR_UNUSED)
+static void drafts_that_share_a_log_do_not_interfere(void **)
 {
 	unsigned i, n_kept = 0;
 	ssize_t n;
@@ -178,14 +178,14 @@ static unsigned count_threads(void)
 	return n;
 }
 
-static void on_ended(struct store_draft_req *req ATTR_UNUSED, int code)
+static void on_ended(struct store_draft_req *, int code)
 {
 	assert_int_equal(code, 0);
 	n_busy--;
 }
 
 /* They fill three batches.  The pool starts a thread for each that it gets. */
-static void many_closes_share_few_threads(void **state ATTR_UNUSED)
+static void many_closes_share_few_threads(void **)
 {
 	static struct store_draft_req closes[70];
 	struct store_draft_state st;
@@ -209,7 +209,7 @@ static void many_closes_share_few_threads(void **state ATTR_UNUSED)
 	end_with_threads();
 }
 
-static void many_small_drops_share_few_threads(void **state ATTR_UNUSED)
+static void many_small_drops_share_few_threads(void **)
 {
 	static struct store_draft_req drops[70];
 	struct store_draft_state st;

@@ -138,17 +138,17 @@ WRAP(int, fstat, (int fd, struct stat *st))
 	return strikes(STAT) ? -1 : __real_fstat(fd, st);
 }
 
-WRAP(int, fsync, (int fd ATTR_UNUSED))
+WRAP(int, fsync, (int))
 {
 	return strikes(FSYNC) ? -1 : 0;
 }
 
-WRAP(int, fdatasync, (int fd ATTR_UNUSED))
+WRAP(int, fdatasync, (int))
 {
 	return strikes(FDATASYNC) ? -1 : 0;
 }
 
-WRAP(int, syncfs, (int fd ATTR_UNUSED))
+WRAP(int, syncfs, (int))
 {
 	return strikes(SYNCFS) ? -1 : 0;
 }
@@ -163,7 +163,7 @@ static struct store_totals totals(void)
 	return t;
 }
 
-static int begin(void **state ATTR_UNUSED)
+static int begin(void **)
 {
 	mend_disk();
 	workload_use_memory();
@@ -180,7 +180,7 @@ static int begin(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int end(void **state ATTR_UNUSED)
+static int end(void **)
 {
 	mend_disk();
 	if (f.store)
@@ -280,7 +280,7 @@ static bool a_case(unsigned i)
 	return hit;
 }
 
-static void any_call_fails_anywhere(void **state ATTR_UNUSED)
+static void any_call_fails_anywhere(void **)
 {
 	const unsigned step = 100 / workload_share(100);
 	unsigned i, n = 0, hit = 0;
@@ -293,7 +293,7 @@ static void any_call_fails_anywhere(void **state ATTR_UNUSED)
 	assert_true(hit > n / 3);
 }
 
-static void a_disk_that_is_full_is_read_and_tells_once(void **state ATTR_UNUSED)
+static void a_disk_that_is_full_is_read_and_tells_once(void **)
 {
 	fill_some(0);
 	break_disk(TAKES_ROOM, ENOSPC, 1 << 30);
@@ -304,8 +304,7 @@ static void a_disk_that_is_full_is_read_and_tells_once(void **state ATTR_UNUSED)
 	assert_int_equal(read_some(0), 5);
 }
 
-static void a_disk_that_turns_read_only_is_read_and_tells_once(
-	void **state ATTR_UNUSED)
+static void a_disk_that_turns_read_only_is_read_and_tells_once(void **)
 {
 	int fd;
 
@@ -324,7 +323,7 @@ static void a_disk_that_turns_read_only_is_read_and_tells_once(
 	assert_true(read_some(0) >= 5);
 }
 
-static void a_stop_that_cannot_write_is_no_clean_one(void **state ATTR_UNUSED)
+static void a_stop_that_cannot_write_is_no_clean_one(void **)
 {
 	static const enum call calls[] = { SYNCFS, WRITE };
 	unsigned i;
@@ -342,7 +341,7 @@ static void a_stop_that_cannot_write_is_no_clean_one(void **state ATTR_UNUSED)
 	}
 }
 
-static void what_cannot_be_removed_is_removed_later(void **state ATTR_UNUSED)
+static void what_cannot_be_removed_is_removed_later(void **)
 {
 	const uint8_t one[16] = "one", other[16] = "other";
 

@@ -91,9 +91,7 @@ ssize_t __wrap_pread(int fd, void *buf, size_t len, off_t at)
 }
 
 /* Nothing without waiting: all reads go the long way. */
-ssize_t __wrap_preadv2(int fd ATTR_UNUSED, const struct iovec *to ATTR_UNUSED,
-		       int n ATTR_UNUSED, off_t at ATTR_UNUSED,
-		       int flags ATTR_UNUSED)
+ssize_t __wrap_preadv2(int, const struct iovec *, int, off_t, int)
 {
 	errno = EAGAIN;
 	return -1;
@@ -154,7 +152,7 @@ static void heartbeat(void)
 	sim_run(f.loop, 1000);
 }
 
-static void a_full_disk_caches_as_soon_as_it_has_room(void **state ATTR_UNUSED)
+static void a_full_disk_caches_as_soon_as_it_has_room(void **)
 {
 	static const int codes[] = { ENOSPC, EDQUOT, EROFS, ENOSPC };
 
@@ -173,17 +171,17 @@ static void a_full_disk_caches_as_soon_as_it_has_room(void **state ATTR_UNUSED)
 	}
 }
 
-static void no_space_to_write(void **state ATTR_UNUSED)
+static void no_space_to_write(void **)
 {
 	a_full_disk_is_still_read(PWRITE);
 }
 
-static void no_space_to_create(void **state ATTR_UNUSED)
+static void no_space_to_create(void **)
 {
 	a_full_disk_is_still_read(OPEN);
 }
 
-static void no_space_in_the_middle_of_a_write(void **state ATTR_UNUSED)
+static void no_space_in_the_middle_of_a_write(void **)
 {
 	fill(1, 100 * KIB);
 	fill_range(2, 3 * MIB, 0, MIB);
@@ -194,7 +192,7 @@ static void no_space_in_the_middle_of_a_write(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 0);
 }
 
-static void no_space_for_the_index(void **state ATTR_UNUSED)
+static void no_space_for_the_index(void **)
 {
 	fill(1, 100 * KIB);
 	fail_from_now(WRITE, 0, ENOSPC);
@@ -210,7 +208,7 @@ static void no_space_for_the_index(void **state ATTR_UNUSED)
 	assert_null(backing_path(2));
 }
 
-static void short_writes_of_the_index(void **state ATTR_UNUSED)
+static void short_writes_of_the_index(void **)
 {
 	fail_from_now(WRITE, 0, 0);
 	fill(1, 2 * MIB);
@@ -237,17 +235,17 @@ static void a_disk_that_cannot_write_goes_out(enum call call)
 	assert_int_equal(f.failures, 1);
 }
 
-static void eio_of_a_write(void **state ATTR_UNUSED)
+static void eio_of_a_write(void **)
 {
 	a_disk_that_cannot_write_goes_out(PWRITE);
 }
 
-static void eio_of_an_open(void **state ATTR_UNUSED)
+static void eio_of_an_open(void **)
 {
 	a_disk_that_cannot_write_goes_out(OPEN);
 }
 
-static void eio_of_a_length(void **state ATTR_UNUSED)
+static void eio_of_a_length(void **)
 {
 	fill(1, 100 * KIB);
 	fail_from_now(TRUNCATE, 0, EIO);
@@ -255,7 +253,7 @@ static void eio_of_a_length(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 1);
 }
 
-static void a_bad_sector_costs_its_file(void **state ATTR_UNUSED)
+static void a_bad_sector_costs_its_file(void **)
 {
 	fill(1, 100 * KIB);
 	fill(2, 100 * KIB);
@@ -270,7 +268,7 @@ static void a_bad_sector_costs_its_file(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 100 * KIB), 100 * KIB);
 }
 
-static void a_disk_that_cannot_read_goes_out(void **state ATTR_UNUSED)
+static void a_disk_that_cannot_read_goes_out(void **)
 {
 	uint64_t i;
 
@@ -298,7 +296,7 @@ static void start_checking(void)
 	assert_int_equal(f.failures, 0);
 }
 
-static void an_unused_disk_fails_and_recalls_grants(void **state ATTR_UNUSED)
+static void an_unused_disk_fails_and_recalls_grants(void **)
 {
 	char named[256];
 
@@ -313,7 +311,7 @@ static void an_unused_disk_fails_and_recalls_grants(void **state ATTR_UNUSED)
 	assert_string_equal(named, f.dir);
 }
 
-static void shortages_and_timeouts_fail_no_check(void **state ATTR_UNUSED)
+static void shortages_and_timeouts_fail_no_check(void **)
 {
 	static const int codes[] = { EMFILE, ENOMEM, ETIMEDOUT, EAGAIN };
 
@@ -325,7 +323,7 @@ static void shortages_and_timeouts_fail_no_check(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 0);
 }
 
-static void a_hiccup_loses_no_unpersisted_data(void **state ATTR_UNUSED)
+static void a_hiccup_loses_no_unpersisted_data(void **)
 {
 	start_checking();
 	assert_int_equal(draft_put(1, 1, 1, 0, 100 * KIB, true), 0);
@@ -343,7 +341,7 @@ static void a_hiccup_loses_no_unpersisted_data(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 1);
 }
 
-static void a_check_finds_a_read_only_disk(void **state ATTR_UNUSED)
+static void a_check_finds_a_read_only_disk(void **)
 {
 	start_checking();
 	fail_from_now(OPEN, 0, EROFS);
@@ -375,17 +373,17 @@ static void a_disk_that_fails_at_the_start(enum call call, int error)
 	assert_int_equal(read_all(1, 100 * KIB), 100 * KIB);
 }
 
-static void eio_at_the_start(void **state ATTR_UNUSED)
+static void eio_at_the_start(void **)
 {
 	a_disk_that_fails_at_the_start(OPEN, EIO);
 }
 
-static void no_space_at_the_start(void **state ATTR_UNUSED)
+static void no_space_at_the_start(void **)
 {
 	a_disk_that_fails_at_the_start(WRITE, ENOSPC);
 }
 
-static void too_many_files_is_not_the_disks_fault(void **state ATTR_UNUSED)
+static void too_many_files_is_not_the_disks_fault(void **)
 {
 	fill(1, 100 * KIB);
 	fail_from_now(OPEN, 0, EMFILE);
@@ -397,7 +395,7 @@ static void too_many_files_is_not_the_disks_fault(void **state ATTR_UNUSED)
 	assert_int_equal(fill(2, 100 * KIB), 100 * KIB);
 }
 
-static void a_shortage_fails_no_disk(void **state ATTR_UNUSED)
+static void a_shortage_fails_no_disk(void **)
 {
 	static const enum call calls[] = { OPEN, PWRITE, WRITE };
 	static const uint8_t cluster[16] = { 42 };
@@ -420,8 +418,7 @@ static void a_shortage_fails_no_disk(void **state ATTR_UNUSED)
 		assert_int_equal(read_all(1 + i, 100 * KIB), 100 * KIB);
 }
 
-static void granted_files_of_a_failed_disk_can_be_let_go(
-	void **state ATTR_UNUSED)
+static void granted_files_of_a_failed_disk_can_be_let_go(void **)
 {
 	fill(1, 100 * KIB);
 	assert_int_equal(close(store_grant(f.store, 1)), 0);
@@ -468,8 +465,7 @@ static void any_failure_anywhere(void **state)
 	setup(state);
 }
 
-static void count_change(void *counts, uint64_t file,
-			 enum store_change what ATTR_UNUSED)
+static void count_change(void *counts, uint64_t file, enum store_change)
 {
 	((unsigned *)counts)[file]++;
 }
@@ -489,7 +485,7 @@ static void only_the_first_file_is_reported(void)
 	assert_int_equal(store_present(f.store, 2, 0, MIB), MIB);
 }
 
-static void a_block_is_reported_after_its_record(void **state ATTR_UNUSED)
+static void a_block_is_reported_after_its_record(void **)
 {
 	unsigned changed[4] = { 0 };
 	uint32_t block;
@@ -505,8 +501,7 @@ static void a_block_is_reported_after_its_record(void **state ATTR_UNUSED)
 	assert_int_equal(store_whole_blocks(f.store, 2, &block, 1), 1);
 }
 
-static void count_partial(void *count, uint64_t file ATTR_UNUSED,
-			  enum store_change what)
+static void count_partial(void *count, uint64_t, enum store_change what)
 {
 	assert_int_equal(what, STORE_ADDED);
 	++*(unsigned *)count;
@@ -525,7 +520,7 @@ static void only_the_middle_block_is_reported(void)
 }
 
 /* The second record adds a block, or completes the file. */
-static void a_new_block_hides_no_older_one(void **state ATTR_UNUSED)
+static void a_new_block_hides_no_older_one(void **)
 {
 	uint32_t blocks[3];
 

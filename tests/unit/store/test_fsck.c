@@ -41,7 +41,7 @@ static bool says(const char *path, const char *what)
 	return false;
 }
 
-static void a_good_store_has_nothing_wrong(void **state ATTR_UNUSED)
+static void a_good_store_has_nothing_wrong(void **)
 {
 	uint64_t i;
 
@@ -62,7 +62,7 @@ static void a_good_store_has_nothing_wrong(void **state ATTR_UNUSED)
 	store_fsck_clear(&found);
 }
 
-static void what_is_missing_short_or_nobodys_is_named(void **state ATTR_UNUSED)
+static void what_is_missing_short_or_nobodys_is_named(void **)
 {
 	char *gone, *cut, *stray;
 	FILE *file;
@@ -90,8 +90,7 @@ static void what_is_missing_short_or_nobodys_is_named(void **state ATTR_UNUSED)
 	free(stray);
 }
 
-static void a_granted_file_that_was_dropped_is_not_wrong(
-	void **state ATTR_UNUSED)
+static void a_granted_file_that_was_dropped_is_not_wrong(void **)
 {
 	int fd;
 

@@ -40,7 +40,7 @@ static struct store_totals totals(void)
 	return t;
 }
 
-static void a_clean_stop_keeps_the_trust(void **state ATTR_UNUSED)
+static void a_clean_stop_keeps_the_trust(void **)
 {
 	uint64_t before;
 
@@ -65,7 +65,7 @@ static void a_clean_stop_keeps_the_trust(void **state ATTR_UNUSED)
 	store_release(f.store, 1);
 }
 
-static void a_file_goes_on_growing_after_a_restart(void **state ATTR_UNUSED)
+static void a_file_goes_on_growing_after_a_restart(void **)
 {
 	fill_range(1, 2 * MIB, 0, MIB);
 	store_stop();
@@ -77,7 +77,7 @@ static void a_file_goes_on_growing_after_a_restart(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 2 * MIB), 2 * MIB);
 }
 
-static void a_crash_loses_nothing_that_was_filled(void **state ATTR_UNUSED)
+static void a_crash_loses_nothing_that_was_filled(void **)
 {
 	uint64_t i;
 
@@ -91,7 +91,7 @@ static void a_crash_loses_nothing_that_was_filled(void **state ATTR_UNUSED)
 	assert_int_equal(read_range(99, 3 * MIB, 2 * MIB, MIB), MIB);
 }
 
-static void a_dropped_file_stays_dropped(void **state ATTR_UNUSED)
+static void a_dropped_file_stays_dropped(void **)
 {
 	fill(1, 4096);
 	store_drop(f.store, 1);
@@ -106,7 +106,7 @@ static void a_dropped_file_stays_dropped(void **state ATTR_UNUSED)
 }
 
 /* Every length that a crash may have left of the last record. */
-static void a_torn_record_costs_one_file(void **state ATTR_UNUSED)
+static void a_torn_record_costs_one_file(void **)
 {
 	uint64_t before, len, cut;
 
@@ -128,7 +128,7 @@ static void a_torn_record_costs_one_file(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_damaged_record_costs_its_file(void **state ATTR_UNUSED)
+static void a_damaged_record_costs_its_file(void **)
 {
 	uint64_t i, at[5];
 
@@ -151,7 +151,7 @@ static void a_damaged_record_costs_its_file(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_damaged_header_starts_empty(void **state ATTR_UNUSED)
+static void a_damaged_header_starts_empty(void **)
 {
 	fill(1, 4096);
 	store_stop();
@@ -181,7 +181,7 @@ static int start_with(uint64_t block_size, const uint8_t *cluster,
 	return store_open(&f.store, &options, err);
 }
 
-static void another_block_size_starts_empty(void **state ATTR_UNUSED)
+static void another_block_size_starts_empty(void **)
 {
 	struct err err = { 0 };
 
@@ -191,7 +191,7 @@ static void another_block_size_starts_empty(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 4096), -ENOENT);
 }
 
-static void another_clusters_store_is_refused(void **state ATTR_UNUSED)
+static void another_clusters_store_is_refused(void **)
 {
 	const uint8_t other[16] = "another cluster";
 	struct err err = { 0 };
@@ -206,7 +206,7 @@ static void another_clusters_store_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 4096), 4096);
 }
 
-static void a_store_learns_and_keeps_its_cluster(void **state ATTR_UNUSED)
+static void a_store_learns_and_keeps_its_cluster(void **)
 {
 	const uint8_t one[16] = "one", other[16] = "other";
 	struct err err = { 0 };
@@ -234,7 +234,7 @@ static void a_store_learns_and_keeps_its_cluster(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 100), 100);
 }
 
-static void the_index_is_rewritten_when_it_is_stale(void **state ATTR_UNUSED)
+static void the_index_is_rewritten_when_it_is_stale(void **)
 {
 	uint64_t i, largest = 0;
 
@@ -256,7 +256,7 @@ static void the_index_is_rewritten_when_it_is_stale(void **state ATTR_UNUSED)
 	assert_int_equal(read_range(1, 3 * MIB, MIB, MIB), MIB);
 }
 
-static void less_capacity_evicts_at_the_start(void **state ATTR_UNUSED)
+static void less_capacity_evicts_at_the_start(void **)
 {
 	uint64_t i;
 
@@ -269,7 +269,7 @@ static void less_capacity_evicts_at_the_start(void **state ATTR_UNUSED)
 	assert_true(disk_usage() <= f.capacity);
 }
 
-static void a_share_of_the_disk(void **state ATTR_UNUSED)
+static void a_share_of_the_disk(void **)
 {
 	const struct store_dir dir = { .path = f.dir, .percent = 10 };
 	const struct store_options options = {
@@ -307,7 +307,7 @@ static uint64_t restart_ms(void)
 }
 
 /* 1,000,000 files may take 5 s. */
-static void a_restart_is_fast(void **state ATTR_UNUSED)
+static void a_restart_is_fast(void **)
 {
 	store_stop();
 	f.capacity = 1024 * MIB;
@@ -371,7 +371,7 @@ static void has_all_released(void)
 	assert_int_equal(store_present(f.store, 7, 0, 1), 0);
 }
 
-static void what_the_released_program_has_cached_stays(void **state ATTR_UNUSED)
+static void what_the_released_program_has_cached_stays(void **)
 {
 	char magic[16];
 	FILE *index;

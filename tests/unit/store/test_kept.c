@@ -215,7 +215,7 @@ static void begin(const char *evictor)
 	sim_run(f.loop, 0);
 }
 
-static void histories_match_the_model(void **state ATTR_UNUSED)
+static void histories_match_the_model(void **)
 {
 	static void (*const steps[])(void) = { step_epoch,     step_epoch,
 					       step_epoch,     step_save,
@@ -230,7 +230,7 @@ static void histories_match_the_model(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_same_files_are_kept_after_a_crash(void **state ATTR_UNUSED)
+static void the_same_files_are_kept_after_a_crash(void **)
 {
 	begin("lru");
 	step_epoch();
@@ -240,8 +240,7 @@ static void the_same_files_are_kept_after_a_crash(void **state ATTR_UNUSED)
 	step_scan();
 }
 
-static void a_pin_that_has_outgrown_the_cache_can_become_partial(
-	void **state ATTR_UNUSED)
+static void a_pin_that_has_outgrown_the_cache_can_become_partial(void **)
 {
 	begin("lru");
 	m.rules[FIRST] = m.rules[WHOLE];
@@ -257,8 +256,7 @@ static void a_pin_that_has_outgrown_the_cache_can_become_partial(
 	assert_int_equal(kept_total(), 0);
 }
 
-static void a_huge_file_keeps_a_part_and_yields_its_tail(
-	void **state ATTR_UNUSED)
+static void a_huge_file_keeps_a_part_and_yields_its_tail(void **)
 {
 	const uint64_t size = 2 * CAPACITY;
 
@@ -274,8 +272,7 @@ static void a_huge_file_keeps_a_part_and_yields_its_tail(
 	assert_true(is_kept(1));
 }
 
-static void a_huge_file_that_is_pinned_later_keeps_its_head(
-	void **state ATTR_UNUSED)
+static void a_huge_file_that_is_pinned_later_keeps_its_head(void **)
 {
 	const uint64_t size = 2 * CAPACITY;
 
@@ -290,7 +287,7 @@ static void a_huge_file_that_is_pinned_later_keeps_its_head(
 			PART);
 }
 
-static void only_the_home_and_the_named_tiers_keep(void **state ATTR_UNUSED)
+static void only_the_home_and_the_named_tiers_keep(void **)
 {
 	struct store_file_state st;
 
@@ -306,7 +303,7 @@ static void only_the_home_and_the_named_tiers_keep(void **state ATTR_UNUSED)
 	assert_int_equal(kept_total(), 0);
 }
 
-static void a_third_of_the_inodes_is_not_kept(void **state ATTR_UNUSED)
+static void a_third_of_the_inodes_is_not_kept(void **)
 {
 	unsigned kept = 0;
 

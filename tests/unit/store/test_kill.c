@@ -36,7 +36,7 @@ static struct shared {
 	unsigned steps;   /* finished */
 	unsigned rename;  /* the last call that put a new index in place */
 	struct snapshot after[STEPS + 1];
-} * shared;
+} *shared;
 
 static bool counting;
 
@@ -310,7 +310,7 @@ static void killed_with(uint64_t seed)
 	teardown(NULL);
 }
 
-static void at_any_call_of_a_seeded_workload(void **state ATTR_UNUSED)
+static void at_any_call_of_a_seeded_workload(void **)
 {
 	uint64_t seed;
 

@@ -23,7 +23,7 @@ static void assert_all_is_counted(void)
 	assert_in_range(disk_usage(), 0, t.used);
 }
 
-static void small_cached_files_are_counted(void **state ATTR_UNUSED)
+static void small_cached_files_are_counted(void **)
 {
 	for (uint64_t file = 1; file <= FILES; file++) {
 		assert_int_equal(fill(file, file * 100), file * 100);
@@ -31,7 +31,7 @@ static void small_cached_files_are_counted(void **state ATTR_UNUSED)
 	}
 }
 
-static void small_drafts_are_counted(void **state ATTR_UNUSED)
+static void small_drafts_are_counted(void **)
 {
 	for (uint64_t draft = 1; draft <= FILES; draft++) {
 		assert_int_equal(draft_put(draft, 1, 1, 0, draft * 100, true),

@@ -11,7 +11,7 @@
 
 static ssize_t result;
 
-static void on_opened(struct store_req *req ATTR_UNUSED, ssize_t n)
+static void on_opened(struct store_req *, ssize_t n)
 {
 	result = n;
 }
@@ -46,7 +46,7 @@ static void compare(const struct store_range *range, uint64_t file,
 	free(got);
 }
 
-static void a_cached_range_can_be_opened(void **state ATTR_UNUSED)
+static void a_cached_range_can_be_opened(void **)
 {
 	const uint64_t size = 3 * MIB + 7;
 	struct store_range range;
@@ -64,7 +64,7 @@ static void a_cached_range_can_be_opened(void **state ATTR_UNUSED)
 }
 
 /* More than is compared at once where a grant is asked for. */
-static void a_file_opened_whole_can_be_granted(void **state ATTR_UNUSED)
+static void a_file_opened_whole_can_be_granted(void **)
 {
 	struct store_range range;
 
@@ -84,7 +84,7 @@ static void a_file_opened_whole_can_be_granted(void **state ATTR_UNUSED)
 	store_release(f.store, 1);
 }
 
-static void trying_a_grant_verifies_no_file(void **state ATTR_UNUSED)
+static void trying_a_grant_verifies_no_file(void **)
 {
 	struct store_file_state st;
 
@@ -96,7 +96,7 @@ static void trying_a_grant_verifies_no_file(void **state ATTR_UNUSED)
 	assert_false(st.verified);
 }
 
-static void a_corrupt_range_cannot_be_opened(void **state ATTR_UNUSED)
+static void a_corrupt_range_cannot_be_opened(void **)
 {
 	struct store_range range;
 
@@ -108,7 +108,7 @@ static void a_corrupt_range_cannot_be_opened(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 3 * MIB), -ENOENT);
 }
 
-static void an_open_range_stays_readable(void **state ATTR_UNUSED)
+static void an_open_range_stays_readable(void **)
 {
 	struct store_range range;
 	uint64_t i;
@@ -139,7 +139,7 @@ static ssize_t open_range_soon(struct store_range *range, uint64_t offset,
 	return n == -EAGAIN ? open_range(range, 1, offset, len) : n;
 }
 
-static void whole_pages_are_always_verified(void **state ATTR_UNUSED)
+static void whole_pages_are_always_verified(void **)
 {
 	static const struct {
 		uint64_t size, offset, len;
@@ -162,7 +162,7 @@ static void whole_pages_are_always_verified(void **state ATTR_UNUSED)
 	}
 }
 
-static void after_a_start_a_part_is_checked_too(void **state ATTR_UNUSED)
+static void after_a_start_a_part_is_checked_too(void **)
 {
 	struct store_range range;
 
@@ -173,7 +173,7 @@ static void after_a_start_a_part_is_checked_too(void **state ATTR_UNUSED)
 	assert_int_equal(open_range_soon(&range, 0, 64 * KIB), -ENOENT);
 }
 
-static void a_truncated_file_cannot_be_opened(void **state ATTR_UNUSED)
+static void a_truncated_file_cannot_be_opened(void **)
 {
 	struct store_range range;
 
@@ -184,7 +184,7 @@ static void a_truncated_file_cannot_be_opened(void **state ATTR_UNUSED)
 	assert_int_equal(open_range_soon(&range, 0, 64 * KIB), -ENOENT);
 }
 
-static void open_ranges_share_a_descriptor(void **state ATTR_UNUSED)
+static void open_ranges_share_a_descriptor(void **)
 {
 	struct store_range a, b;
 

@@ -25,7 +25,7 @@ static void add(int pool, unsigned object, unsigned version)
 			 0);
 }
 
-static void the_table_grows_and_reuses_its_slots(void **state ATTR_UNUSED)
+static void the_table_grows_and_reuses_its_slots(void **)
 {
 	const int pool = open(f.parent, O_RDONLY | O_DIRECTORY);
 	struct stat st;

@@ -108,7 +108,7 @@ static void all_is_there(uint64_t seed, const struct snapshot *last)
 	teardown(NULL);
 }
 
-static void the_power_may_go_at_any_call(void **state ATTR_UNUSED)
+static void the_power_may_go_at_any_call(void **)
 {
 	struct snapshot last;
 	const unsigned points = workload_share(POINTS);

@@ -232,7 +232,7 @@ static void a_round(unsigned round)
 	refill();
 }
 
-static void of_backing_files(void **state ATTR_UNUSED)
+static void of_backing_files(void **)
 {
 	unsigned round;
 
@@ -283,7 +283,7 @@ static void index_is_named(uint64_t flipped)
 	free(path);
 }
 
-static void of_the_index(void **state ATTR_UNUSED)
+static void of_the_index(void **)
 {
 	unsigned round, i, flips = 0;
 	uint64_t flipped, first;

@@ -78,7 +78,7 @@ static void set_rules(uint64_t from, uint64_t to,
 	sim_run(f.loop, 0);
 }
 
-static void pinned_files_are_not_evicted(void **state ATTR_UNUSED)
+static void pinned_files_are_not_evicted(void **)
 {
 	assert_int_equal(fill_small(0, 40, &pinned), 40);
 	assert_int_equal(fill_small(1000, 1200, &no_rules), 200);
@@ -92,7 +92,7 @@ static void pinned_files_are_not_evicted(void **state ATTR_UNUSED)
 	assert_int_equal(count_cached(0, 40), 0);
 }
 
-static void cached_files_can_be_pinned(void **state ATTR_UNUSED)
+static void cached_files_can_be_pinned(void **)
 {
 	fill_small(0, 40, &no_rules);
 	set_rules(0, 40, &pinned);
@@ -100,7 +100,7 @@ static void cached_files_can_be_pinned(void **state ATTR_UNUSED)
 	assert_int_equal(count_cached(0, 40), 40);
 }
 
-static void pinned_files_are_admitted_to_a_full_cache(void **state ATTR_UNUSED)
+static void pinned_files_are_admitted_to_a_full_cache(void **)
 {
 	store_stop();
 	tf.evictor = "retain";
@@ -112,7 +112,7 @@ static void pinned_files_are_admitted_to_a_full_cache(void **state ATTR_UNUSED)
 }
 
 /* So pinned files are admitted only while they fit. */
-static void pinned_files_do_not_evict_each_other(void **state ATTR_UNUSED)
+static void pinned_files_do_not_evict_each_other(void **)
 {
 	const unsigned n = fill_small(0, 200, &pinned);
 
@@ -122,7 +122,7 @@ static void pinned_files_do_not_evict_each_other(void **state ATTR_UNUSED)
 	assert_int_equal(fill(1000, SMALL), ERR_NOT_ADMITTED);
 }
 
-static void a_pin_overrides_evict_first(void **state ATTR_UNUSED)
+static void a_pin_overrides_evict_first(void **)
 {
 	uint64_t i;
 
@@ -147,8 +147,7 @@ static void a_pin_overrides_evict_first(void **state ATTR_UNUSED)
 }
 
 /* A replica of a pinned file is reclaimable if it belongs on another worker. */
-static void a_reclaimable_replica_does_not_evict_itself(
-	void **state ATTR_UNUSED)
+static void a_reclaimable_replica_does_not_evict_itself(void **)
 {
 	f.rules = pinned;
 	assert_int_equal(fill_range(0, 4 * MIB, 0, MIB), MIB);
@@ -161,7 +160,7 @@ static void a_reclaimable_replica_does_not_evict_itself(
 	assert_int_equal(read_range(0, 4 * MIB, 0, MIB), MIB);
 }
 
-static void a_shrinking_directory_keeps_pinned_files(void **state ATTR_UNUSED)
+static void a_shrinking_directory_keeps_pinned_files(void **)
 {
 	fill_small(1000, 1030, &no_rules);
 	fill_small(0, 30, &pinned);
@@ -180,8 +179,7 @@ static void a_shrinking_directory_keeps_pinned_files(void **state ATTR_UNUSED)
 	restart();
 }
 
-static void never_cache_files_are_refused_or_evicted_first(
-	void **state ATTR_UNUSED)
+static void never_cache_files_are_refused_or_evicted_first(void **)
 {
 	assert_int_equal(fill_small(0, 10, &never), 0);
 	assert_int_equal(totals().files, 0);
@@ -206,7 +204,7 @@ static void assert_rules(uint64_t file, const struct store_rules *want)
 	assert_int_equal(st.rules.quota, want->quota);
 }
 
-static void rules_outlive_stops_and_crashes(void **state ATTR_UNUSED)
+static void rules_outlive_stops_and_crashes(void **)
 {
 	const struct store_rules all = {
 		.pinned = true,
@@ -248,7 +246,7 @@ enum { OURS = 1, THEIRS };
 static const struct store_rules ours = { .group = OURS, .quota = 3 * MIB },
 				theirs = { .group = THEIRS, .quota = 3 * MIB };
 
-static void a_scan_stays_within_its_quota(void **state ATTR_UNUSED)
+static void a_scan_stays_within_its_quota(void **)
 {
 	fill_small(0, 28, &ours);
 	assert_int_equal(fill_small(1000, 1300, &theirs), 300);
@@ -261,7 +259,7 @@ static void a_scan_stays_within_its_quota(void **state ATTR_UNUSED)
 	assert_int_equal(count_cached(0, 28), 28);
 }
 
-static void a_quota_is_shared_by_workers(void **state ATTR_UNUSED)
+static void a_quota_is_shared_by_workers(void **)
 {
 	store_set_cluster_capacity(f.store, 24 * MIB);
 	fill_small(0, 60, &ours);
@@ -271,7 +269,7 @@ static void a_quota_is_shared_by_workers(void **state ATTR_UNUSED)
 	assert_in_range(count_cached(0, 60), 26, 30);
 }
 
-static void a_reduced_quota_is_enforced_at_once(void **state ATTR_UNUSED)
+static void a_reduced_quota_is_enforced_at_once(void **)
 {
 	const struct store_rules less = { .group = OURS, .quota = MIB };
 
@@ -284,8 +282,7 @@ static void a_reduced_quota_is_enforced_at_once(void **state ATTR_UNUSED)
 	assert_in_range(count_cached(0, 130), 8, 10);
 }
 
-static void a_file_larger_than_the_quota_evicts_nothing(
-	void **state ATTR_UNUSED)
+static void a_file_larger_than_the_quota_evicts_nothing(void **)
 {
 	fill_small(0, 20, &ours);
 	f.rules = ours;
@@ -309,8 +306,7 @@ static void begin_large(uint64_t from, uint64_t to)
 			STORE_PAGE);
 }
 
-static void a_group_finds_its_files_among_many_in_other_directories(
-	void **state ATTR_UNUSED)
+static void a_group_finds_its_files_among_many_in_other_directories(void **)
 {
 	uint64_t others;
 
@@ -333,7 +329,7 @@ static void a_group_finds_its_files_among_many_in_other_directories(
 	f.rules = no_rules;
 }
 
-static void pinned_files_count_against_the_quota(void **state ATTR_UNUSED)
+static void pinned_files_count_against_the_quota(void **)
 {
 	struct store_rules both = ours;
 
@@ -367,7 +363,7 @@ static unsigned in_tier(enum tier t, uint64_t from, uint64_t to)
 	return n;
 }
 
-static void files_move_to_their_pinned_tier(void **state ATTR_UNUSED)
+static void files_move_to_their_pinned_tier(void **)
 {
 	const struct store_rules memory = { .pinned = true,
 					    .tiers = 1 << TIER_MEMORY },
@@ -393,7 +389,7 @@ static void files_move_to_their_pinned_tier(void **state ATTR_UNUSED)
 	tiers_are_within();
 }
 
-static void a_partial_pin_yields_its_tier(void **state ATTR_UNUSED)
+static void a_partial_pin_yields_its_tier(void **)
 {
 	const struct store_rules part = { .partial = true },
 				 memory = { .pinned = true,
@@ -410,7 +406,7 @@ static void a_partial_pin_yields_its_tier(void **state ATTR_UNUSED)
 }
 
 /* This holds even if other files are read more often. */
-static void files_pinned_to_a_tier_are_not_demoted(void **state ATTR_UNUSED)
+static void files_pinned_to_a_tier_are_not_demoted(void **)
 {
 	const struct store_rules memory = { .pinned = true,
 					    .tiers = 1 << TIER_MEMORY };
@@ -428,8 +424,7 @@ static void files_pinned_to_a_tier_are_not_demoted(void **state ATTR_UNUSED)
 	tiers_are_within();
 }
 
-static void a_move_to_a_pinned_tier_resumes_after_a_crash(
-	void **state ATTR_UNUSED)
+static void a_move_to_a_pinned_tier_resumes_after_a_crash(void **)
 {
 	const struct store_rules memory = { .pinned = true,
 					    .tiers = 1 << TIER_MEMORY };
@@ -447,8 +442,7 @@ static void a_move_to_a_pinned_tier_resumes_after_a_crash(
 	assert_int_equal(copies_of(1150), 1);
 }
 
-static void a_large_file_moves_to_its_tier_once_complete(
-	void **state ATTR_UNUSED)
+static void a_large_file_moves_to_its_tier_once_complete(void **)
 {
 	uint64_t at;
 

@@ -34,7 +34,7 @@ static void restart_with(uint64_t rate, uint64_t interval_ms)
 	store_start();
 }
 
-static void it_finds_what_nobody_reads(void **state ATTR_UNUSED)
+static void it_finds_what_nobody_reads(void **)
 {
 	uint64_t i;
 
@@ -71,7 +71,7 @@ static void it_finds_what_nobody_reads(void **state ATTR_UNUSED)
 	assert_int_equal(totals().scrubbed_files, 22);
 }
 
-static void its_rate_is_bounded(void **state ATTR_UNUSED)
+static void its_rate_is_bounded(void **)
 {
 	const uint64_t rate = 4 * MIB;
 	uint64_t i, ms, bytes = 0;
@@ -106,7 +106,7 @@ static uint64_t late_now_ms(const struct loop *l)
 }
 
 /* A process that was stopped for a while. */
-static void lost_time_is_not_made_up_for(void **state ATTR_UNUSED)
+static void lost_time_is_not_made_up_for(void **)
 {
 	const uint64_t rate = 4 * MIB;
 	struct loop_ops late;
@@ -133,7 +133,7 @@ static void lost_time_is_not_made_up_for(void **state ATTR_UNUSED)
 	assert_int_equal(scrub().passes, 1);
 }
 
-static void another_rate_on_demand(void **state ATTR_UNUSED)
+static void another_rate_on_demand(void **)
 {
 	fill(1, 20 * MIB);
 	restart_with(MIB, 0);
@@ -147,7 +147,7 @@ static void another_rate_on_demand(void **state ATTR_UNUSED)
 	assert_int_equal(scrub().bytes, 20 * MIB);
 }
 
-static void it_begins_by_itself(void **state ATTR_UNUSED)
+static void it_begins_by_itself(void **)
 {
 	fill(1, MIB);
 	restart_with(MIB, 24 * HOUR);
@@ -166,7 +166,7 @@ static void it_begins_by_itself(void **state ATTR_UNUSED)
 	assert_int_equal(scrub().passes, 4);
 }
 
-static void files_may_come_and_go_meanwhile(void **state ATTR_UNUSED)
+static void files_may_come_and_go_meanwhile(void **)
 {
 	uint64_t i;
 
@@ -194,8 +194,7 @@ static void files_may_come_and_go_meanwhile(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 0);
 }
 
-static void after_an_unclean_stop_it_waits_for_the_check(
-	void **state ATTR_UNUSED)
+static void after_an_unclean_stop_it_waits_for_the_check(void **)
 {
 	fill(1, MIB);
 	fill(2, MIB);
@@ -210,7 +209,7 @@ static void after_an_unclean_stop_it_waits_for_the_check(
 	assert_int_equal(scrub().files, 2);
 }
 
-static void a_stop_in_the_middle_is_clean(void **state ATTR_UNUSED)
+static void a_stop_in_the_middle_is_clean(void **)
 {
 	fill(1, 8 * MIB);
 	restart_with(MIB, 0);

@@ -99,7 +99,7 @@ static void assert_found(uint64_t file, uint64_t size, size_t head, size_t tail)
 	free(buf);
 }
 
-static void jobs_fill_one_file_together(void **state ATTR_UNUSED)
+static void jobs_fill_one_file_together(void **)
 {
 	need_pool();
 	for (uint64_t id = 1; id <= ARRAY_SIZE(sizes); id++) {
@@ -117,7 +117,7 @@ static void jobs_fill_one_file_together(void **state ATTR_UNUSED)
 }
 
 /* The storage gives B other bytes for the same version. */
-static void a_published_page_keeps_its_bytes(void **state ATTR_UNUSED)
+static void a_published_page_keeps_its_bytes(void **)
 {
 	need_pool();
 	for (uint64_t id = 1; id <= ARRAY_SIZE(sizes); id++) {
@@ -132,7 +132,7 @@ static void a_published_page_keeps_its_bytes(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_damaged_file_is_replaced(void **state ATTR_UNUSED)
+static void a_damaged_file_is_replaced(void **)
 {
 	need_pool();
 	for (uint64_t id = 1; id <= 4; id++) {
@@ -152,7 +152,7 @@ static void a_damaged_file_is_replaced(void **state ATTR_UNUSED)
 	}
 }
 
-static void an_interrupted_write_is_completed(void **state ATTR_UNUSED)
+static void an_interrupted_write_is_completed(void **)
 {
 	char part[8192];
 	int fd;
@@ -171,7 +171,7 @@ static void an_interrupted_write_is_completed(void **state ATTR_UNUSED)
 	assert_int_equal(stat_of(A, 1).st_nlink, 3);
 }
 
-static void a_job_pays_only_for_its_pages(void **state ATTR_UNUSED)
+static void a_job_pays_only_for_its_pages(void **)
 {
 	struct store_totals totals;
 
@@ -182,7 +182,7 @@ static void a_job_pays_only_for_its_pages(void **state ATTR_UNUSED)
 	assert_in_range(totals.used, PAGE, 2 * PAGE);
 }
 
-static void the_key_outlives_a_restart(void **state ATTR_UNUSED)
+static void the_key_outlives_a_restart(void **)
 {
 	need_pool();
 	fill_pages(A, 1, 2 * PAGE, 0, 0);
@@ -200,7 +200,7 @@ static void crowd_a(void)
 	assert_true(store_present(f.store, 1, 0, 12 * MIB) < 12 * MIB);
 }
 
-static void a_private_tail_is_cut(void **state ATTR_UNUSED)
+static void a_private_tail_is_cut(void **)
 {
 	size_t left;
 
@@ -212,7 +212,7 @@ static void a_private_tail_is_cut(void **state ATTR_UNUSED)
 	assert_found(1, 13 * MIB, left, 0);
 }
 
-static void a_linked_tail_is_not_cut(void **state ATTR_UNUSED)
+static void a_linked_tail_is_not_cut(void **)
 {
 	need_pool();
 	fill_pages(A, 1, 13 * MIB, 0, 96);
@@ -221,7 +221,7 @@ static void a_linked_tail_is_not_cut(void **state ATTR_UNUSED)
 	assert_found(1, 13 * MIB, 12 * MIB, 0);
 }
 
-static void a_mapped_tail_is_not_cut(void **state ATTR_UNUSED)
+static void a_mapped_tail_is_not_cut(void **)
 {
 	char wanted[100], *mapped;
 	int fd;
@@ -239,7 +239,7 @@ static void a_mapped_tail_is_not_cut(void **state ATTR_UNUSED)
 	munmap(mapped, 13 * MIB);
 }
 
-static void a_claim_expires_unless_renewed(void **state ATTR_UNUSED)
+static void a_claim_expires_unless_renewed(void **)
 {
 	struct claim ours = { .range = { f.key, MIB, 0, 2 * PAGE } };
 	struct claim theirs = { .range = { f.key, MIB, PAGE, 2 * PAGE } };
@@ -262,7 +262,7 @@ static void a_claim_expires_unless_renewed(void **state ATTR_UNUSED)
 	claims_close(&we);
 }
 
-static void a_path_gives_its_key(void **state ATTR_UNUSED)
+static void a_path_gives_its_key(void **)
 {
 	char path[POOL_PATH];
 	struct pool_key key;

@@ -15,9 +15,7 @@ static bool is_full; /* so it has no room for inodes either */
 
 static uint64_t counted;
 
-static int count_one(const char *path ATTR_UNUSED,
-		     const struct stat *st ATTR_UNUSED, int type ATTR_UNUSED,
-		     struct FTW *at ATTR_UNUSED)
+static int count_one(const char *, const struct stat *, int, struct FTW *)
 {
 	counted++;
 	return 0;
@@ -75,7 +73,7 @@ static void is_within(void)
 	assert_true(du <= totals().used);
 }
 
-static void a_stream_of_small_files_stays_within(void **state ATTR_UNUSED)
+static void a_stream_of_small_files_stays_within(void **)
 {
 	uint64_t i;
 
@@ -92,7 +90,7 @@ static void a_stream_of_small_files_stays_within(void **state ATTR_UNUSED)
 		assert_int_equal(read_all(i, 100 * KIB), 100 * KIB);
 }
 
-static void a_stream_of_large_files_stays_within(void **state ATTR_UNUSED)
+static void a_stream_of_large_files_stays_within(void **)
 {
 	uint64_t i, at;
 
@@ -107,8 +105,7 @@ static void a_stream_of_large_files_stays_within(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(11, 5 * MIB), 5 * MIB);
 }
 
-static void a_file_larger_than_the_cache_is_not_cached_whole(
-	void **state ATTR_UNUSED)
+static void a_file_larger_than_the_cache_is_not_cached_whole(void **)
 {
 	uint64_t at, n = 0;
 	ssize_t rv;
@@ -124,7 +121,7 @@ static void a_file_larger_than_the_cache_is_not_cached_whole(
 	assert_int_equal(fill(2, 5 * MIB), ERR_NOT_ADMITTED);
 }
 
-static void retention_admits_until_full(void **state ATTR_UNUSED)
+static void retention_admits_until_full(void **)
 {
 	uint64_t i, n = 0;
 
@@ -141,7 +138,7 @@ static void retention_admits_until_full(void **state ATTR_UNUSED)
 		assert_int_equal(read_all(i, 100 * KIB), 100 * KIB);
 }
 
-static void touching_keeps_a_file(void **state ATTR_UNUSED)
+static void touching_keeps_a_file(void **)
 {
 	uint64_t i;
 
@@ -154,7 +151,7 @@ static void touching_keeps_a_file(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 100 * KIB), -ENOENT);
 }
 
-static void granted_files_stay_and_are_asked_for(void **state ATTR_UNUSED)
+static void granted_files_stay_and_are_asked_for(void **)
 {
 	uint64_t i;
 	size_t j;
@@ -184,7 +181,7 @@ static void granted_files_stay_and_are_asked_for(void **state ATTR_UNUSED)
 }
 
 /* However many they are, and though nothing is colder. */
-static void files_that_are_kept_do_not_stop_eviction(void **state ATTR_UNUSED)
+static void files_that_are_kept_do_not_stop_eviction(void **)
 {
 	enum { KEPT = 5000 };
 	uint64_t i;
@@ -205,7 +202,7 @@ static void files_that_are_kept_do_not_stop_eviction(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(0, 100), 100);
 }
 
-static void space_held_by_grants_alone_is_enospc(void **state ATTR_UNUSED)
+static void space_held_by_grants_alone_is_enospc(void **)
 {
 	restart_with(4 * MIB, "lru");
 	fill(1, 1900 * KIB);
@@ -225,7 +222,7 @@ static void fill_some(uint64_t from, uint64_t to)
 	assert_int_equal(read_all(to - 1, 4 * KIB), 4 * KIB);
 }
 
-static void files_go_where_a_disk_has_few_inodes(void **state ATTR_UNUSED)
+static void files_go_where_a_disk_has_few_inodes(void **)
 {
 	uint64_t files, i;
 

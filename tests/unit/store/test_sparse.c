@@ -19,7 +19,7 @@ static struct fixture {
 	int fd;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char *path;
 
@@ -31,7 +31,7 @@ static int setup(void **state ATTR_UNUSED)
 	return f.fd < 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	close(f.fd);
 	free(f.bytes);
@@ -54,7 +54,7 @@ static uint64_t write_and_compare(size_t len)
 	return (uint64_t)st.st_blocks * 512;
 }
 
-static void only_long_runs_of_zeros_are_holes(void **state ATTR_UNUSED)
+static void only_long_runs_of_zeros_are_holes(void **)
 {
 	assert_int_equal(sparse_data_bytes(f.bytes, SIZE), 0);
 	assert_int_equal(sparse_data_bytes(f.bytes, 28 * KIB), 28 * KIB);
@@ -64,7 +64,7 @@ static void only_long_runs_of_zeros_are_holes(void **state ATTR_UNUSED)
 	assert_in_range(write_and_compare(SIZE), 40 * KIB, 64 * KIB);
 }
 
-static void any_length_is_written_exactly(void **state ATTR_UNUSED)
+static void any_length_is_written_exactly(void **)
 {
 	size_t len;
 
@@ -76,7 +76,7 @@ static void any_length_is_written_exactly(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_hole_replaces_stale_bytes(void **state ATTR_UNUSED)
+static void a_hole_replaces_stale_bytes(void **)
 {
 	memset(f.bytes, 'x', SIZE);
 	assert_true(write_and_compare(SIZE) >= SIZE);

@@ -21,7 +21,7 @@ static int flags_of(const char *path)
 	return flags;
 }
 
-static void backing_files_keep_no_access_time(void **state ATTR_UNUSED)
+static void backing_files_keep_no_access_time(void **)
 {
 	char subdir[PATH_MAX];
 	int fd, flags;
@@ -43,7 +43,7 @@ static void backing_files_keep_no_access_time(void **state ATTR_UNUSED)
 	assert_true(flags_of(subdir) & FS_NOATIME_FL);
 }
 
-static void what_was_filled_is_read(void **state ATTR_UNUSED)
+static void what_was_filled_is_read(void **)
 {
 	assert_int_equal(read_all(1, 100 * KIB), -ENOENT);
 	assert_int_equal(fill(1, 100 * KIB), 100 * KIB);
@@ -53,7 +53,7 @@ static void what_was_filled_is_read(void **state ATTR_UNUSED)
 	assert_int_equal(read_range(1, 100 * KIB, 100 * KIB, 50), -ENOENT);
 }
 
-static void sizes_around_chunks_and_pages(void **state ATTR_UNUSED)
+static void sizes_around_chunks_and_pages(void **)
 {
 	const uint64_t sizes[] = {
 		1,         4095,          4096,        128 * KIB - 1,
@@ -70,7 +70,7 @@ static void sizes_around_chunks_and_pages(void **state ATTR_UNUSED)
 		assert_int_equal(read_all(i, sizes[i]), sizes[i]);
 }
 
-static void a_read_ends_where_a_page_is_missing(void **state ATTR_UNUSED)
+static void a_read_ends_where_a_page_is_missing(void **)
 {
 	const uint64_t size = 4 * MIB + 5;
 
@@ -88,7 +88,7 @@ static void a_read_ends_where_a_page_is_missing(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, size), size);
 }
 
-static void a_page_is_written_once(void **state ATTR_UNUSED)
+static void a_page_is_written_once(void **)
 {
 	assert_int_equal(fill(1, 4096), 4096);
 	flip_bit(backing_path(1), 5);
@@ -97,7 +97,7 @@ static void a_page_is_written_once(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 4096), -ENOENT);
 }
 
-static void a_flipped_bit_is_never_served(void **state ATTR_UNUSED)
+static void a_flipped_bit_is_never_served(void **)
 {
 	struct store_totals totals;
 
@@ -113,7 +113,7 @@ static void a_flipped_bit_is_never_served(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 300 * KIB), 300 * KIB);
 }
 
-static void a_shortened_file_is_dropped(void **state ATTR_UNUSED)
+static void a_shortened_file_is_dropped(void **)
 {
 	fill(1, 300 * KIB);
 	assert_int_equal(truncate(backing_path(1), 10), 0);
@@ -121,7 +121,7 @@ static void a_shortened_file_is_dropped(void **state ATTR_UNUSED)
 	assert_null(backing_path(1));
 }
 
-static void a_file_taken_away_is_dropped(void **state ATTR_UNUSED)
+static void a_file_taken_away_is_dropped(void **)
 {
 	fill(1, 4096);
 	assert_int_equal(unlink(backing_path(1)), 0);
@@ -130,7 +130,7 @@ static void a_file_taken_away_is_dropped(void **state ATTR_UNUSED)
 	assert_int_equal(f.failures, 0);
 }
 
-static void a_grant_reads_the_file(void **state ATTR_UNUSED)
+static void a_grant_reads_the_file(void **)
 {
 	char buf[4096], want[4096];
 	int fd;
@@ -147,7 +147,7 @@ static void a_grant_reads_the_file(void **state ATTR_UNUSED)
 	store_release(f.store, 1);
 }
 
-static void only_complete_files_are_granted(void **state ATTR_UNUSED)
+static void only_complete_files_are_granted(void **)
 {
 	fill_range(1, 2 * MIB, 0, MIB);
 	assert_int_equal(store_grant(f.store, 1), -EAGAIN);
@@ -156,7 +156,7 @@ static void only_complete_files_are_granted(void **state ATTR_UNUSED)
 	store_release(f.store, 1);
 }
 
-static void grants_hold_half_the_room_at_most(void **state ATTR_UNUSED)
+static void grants_hold_half_the_room_at_most(void **)
 {
 	uint64_t i;
 	int fd;
@@ -183,7 +183,7 @@ static uint64_t used(void)
 	return totals.used;
 }
 
-static void a_dropped_file_goes(void **state ATTR_UNUSED)
+static void a_dropped_file_goes(void **)
 {
 	uint64_t before;
 
@@ -198,7 +198,7 @@ static void a_dropped_file_goes(void **state ATTR_UNUSED)
 	assert_int_equal(store_drop(f.store, 2), 0);
 }
 
-static void a_dropped_file_counts_until_released(void **state ATTR_UNUSED)
+static void a_dropped_file_counts_until_released(void **)
 {
 	char buf[4096], want[4096];
 	uint64_t before;
@@ -230,8 +230,7 @@ static void a_dropped_file_counts_until_released(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 10 * MIB), 10 * MIB);
 }
 
-static void a_granted_file_that_is_damaged_is_asked_back(
-	void **state ATTR_UNUSED)
+static void a_granted_file_that_is_damaged_is_asked_back(void **)
 {
 	int fd;
 
@@ -269,7 +268,7 @@ static struct seen changes(void)
 	return seen;
 }
 
-static void changes_are_told_once(void **state ATTR_UNUSED)
+static void changes_are_told_once(void **)
 {
 	struct seen seen;
 
@@ -305,7 +304,7 @@ static void changes_are_told_once(void **state ATTR_UNUSED)
 	assert_int_equal(seen.added[3], 1);
 }
 
-static void whole_blocks_are_reported(void **state ATTR_UNUSED)
+static void whole_blocks_are_reported(void **)
 {
 	const uint64_t size = 6 * MIB + 9, half = MIB / 2;
 	uint32_t blocks[8];
@@ -327,7 +326,7 @@ static void whole_blocks_are_reported(void **state ATTR_UNUSED)
 	assert_int_equal(store_whole_blocks(f.store, 1, blocks, 1), 1);
 }
 
-static void the_state_of_a_file(void **state ATTR_UNUSED)
+static void the_state_of_a_file(void **)
 {
 	struct store_file_state st;
 
@@ -342,7 +341,7 @@ static void the_state_of_a_file(void **state ATTR_UNUSED)
 	assert_string_equal(st.dir, f.dir);
 }
 
-static void a_directory_in_use_is_refused(void **state ATTR_UNUSED)
+static void a_directory_in_use_is_refused(void **)
 {
 	const struct store_dir dir = { .path = f.dir, .capacity = f.capacity };
 	const struct store_options options = {
@@ -359,7 +358,7 @@ static void a_directory_in_use_is_refused(void **state ATTR_UNUSED)
 	assert_non_null(strstr(err.msg, pid));
 }
 
-static void an_unknown_policy_is_refused(void **state ATTR_UNUSED)
+static void an_unknown_policy_is_refused(void **)
 {
 	const struct store_options options = { .evictor = "best" };
 	struct store *other;

@@ -72,8 +72,8 @@ static void on_done(struct store_req *req, ssize_t n)
 
 static uint64_t names;
 
-static int add_name(const char *path, const struct stat *st,
-		    int type ATTR_UNUSED, struct FTW *ftw)
+static int add_name(const char *path, const struct stat *st, int,
+		    struct FTW *ftw)
 {
 	uint64_t h = st->st_ino;
 
@@ -207,7 +207,7 @@ static void play(const char *evictor, uint64_t seed)
 	assert_true(t.hits > 100 && t.fills > 100);
 }
 
-static void on_last(struct task *task ATTR_UNUSED)
+static void on_last(struct task *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -247,26 +247,25 @@ static void finish(void)
 	tempdir_remove(f.parent);
 }
 
-static void many_at_once_with_lru(void **state ATTR_UNUSED)
+static void many_at_once_with_lru(void **)
 {
 	play("lru", 1);
 	finish();
 }
 
-static void many_at_once_with_retain(void **state ATTR_UNUSED)
+static void many_at_once_with_retain(void **)
 {
 	play("retain", 2);
 	finish();
 }
 
-static void on_filled(struct store_req *req ATTR_UNUSED, ssize_t n ATTR_UNUSED)
+static void on_filled(struct store_req *, ssize_t)
 {
 	if (--t.busy == 0)
 		loop_uv_stop(f.loop);
 }
 
-static void what_is_being_filled_is_not_for_another_cluster(
-	void **state ATTR_UNUSED)
+static void what_is_being_filled_is_not_for_another_cluster(void **)
 {
 	const uint8_t one[16] = "one", other[16] = "another";
 	struct store_totals totals;
@@ -314,7 +313,7 @@ int __wrap_unlinkat(int dir, const char *path, int flags)
 
 /* What a thread waits for to go is not missing to the others: each takes one
  * file more than it must, at most. */
-static void slow_removals_take_no_more_with_them(void **state ATTR_UNUSED)
+static void slow_removals_take_no_more_with_them(void **)
 {
 	enum { SIZE = 100 * 1024, FIT = 110 /* files, at least */ };
 	struct store_totals totals;
@@ -366,7 +365,7 @@ static void on_asked_back(void *owner, const uint64_t *files, size_t n)
 
 /* On a disk thread, which has begun to ask when nobody is to be asked any more:
  * its owner may go when the store is closed. */
-static void a_close_waits_for_who_asks_back(void **state ATTR_UNUSED)
+static void a_close_waits_for_who_asks_back(void **)
 {
 	struct store_req req = { .file = 1, .file_size = STORE_PAGE };
 	char *owner = mem_alloc(1);
@@ -424,7 +423,7 @@ static unsigned read_everything(void)
 
 /* The process dies with all threads at work; what it leaves is right, known in
  * full, and within the capacity. */
-static void a_killed_process_leaves_a_sound_store(void **state ATTR_UNUSED)
+static void a_killed_process_leaves_a_sound_store(void **)
 {
 	struct store_totals totals;
 	unsigned k, found = 0;

@@ -56,7 +56,7 @@ static void heat(uint64_t file)
 	sim_run(f.loop, 10000);
 }
 
-static void new_files_go_where_there_is_room(void **state ATTR_UNUSED)
+static void new_files_go_where_there_is_room(void **)
 {
 	struct store_totals t;
 	enum tier was = TIER_FASTEST;
@@ -77,8 +77,7 @@ static void new_files_go_where_there_is_room(void **state ATTR_UNUSED)
 	are_all_there(0, 200);
 }
 
-static void a_wanted_file_comes_up_and_a_cold_one_goes_down(
-	void **state ATTR_UNUSED)
+static void a_wanted_file_comes_up_and_a_cold_one_goes_down(void **)
 {
 	struct store_totals t;
 	uint64_t i;
@@ -101,8 +100,7 @@ static void a_wanted_file_comes_up_and_a_cold_one_goes_down(
 }
 
 /* It is not worth a place below. */
-static void what_goes_first_makes_room_for_what_comes_up(
-	void **state ATTR_UNUSED)
+static void what_goes_first_makes_room_for_what_comes_up(void **)
 {
 	struct store_totals t;
 	uint64_t i;
@@ -125,7 +123,7 @@ static void what_goes_first_makes_room_for_what_comes_up(
 }
 
 /* What is demoted to a full tier in the middle pushes on. */
-static void the_reserve_is_free_again_afterwards(void **state ATTR_UNUSED)
+static void the_reserve_is_free_again_afterwards(void **)
 {
 	struct store_totals all;
 	enum tier t;
@@ -143,7 +141,7 @@ static void the_reserve_is_free_again_afterwards(void **state ATTR_UNUSED)
 	are_all_there(0, 200);
 }
 
-static void with_nothing_below_the_coldest_are_evicted(void **state ATTR_UNUSED)
+static void with_nothing_below_the_coldest_are_evicted(void **)
 {
 	store_stop();
 	tf.capacity[TIER_HDD] = 0;
@@ -156,7 +154,7 @@ static void with_nothing_below_the_coldest_are_evicted(void **state ATTR_UNUSED)
 	tiers_are_within();
 }
 
-static void retention_moves_nothing_in_epochs(void **state ATTR_UNUSED)
+static void retention_moves_nothing_in_epochs(void **)
 {
 	uint64_t i, epoch, moves;
 	struct store_totals t;
@@ -178,8 +176,7 @@ static void retention_moves_nothing_in_epochs(void **state ATTR_UNUSED)
 			 4 * t.tiers[TIER_MEMORY].files);
 }
 
-static void a_file_in_parts_comes_up_when_it_is_complete(
-	void **state ATTR_UNUSED)
+static void a_file_in_parts_comes_up_when_it_is_complete(void **)
 {
 	assert_int_equal(fill_range(1, 2 * MIB, 0, MIB), MIB);
 	heat(1);
@@ -191,7 +188,7 @@ static void a_file_in_parts_comes_up_when_it_is_complete(
 	assert_int_equal(copies_of(1), 1);
 }
 
-static void a_file_larger_than_a_tier_stays_below(void **state ATTR_UNUSED)
+static void a_file_larger_than_a_tier_stays_below(void **)
 {
 	assert_int_equal(fill(1, 6 * MIB), 6 * MIB);
 	assert_int_equal(tier_of(1), TIER_SSD);
@@ -213,7 +210,7 @@ static void has_pattern(int fd, uint64_t file, size_t size)
 	free(got);
 }
 
-static void a_lent_file_moves_and_stays_readable(void **state ATTR_UNUSED)
+static void a_lent_file_moves_and_stays_readable(void **)
 {
 	int fd;
 
@@ -241,7 +238,7 @@ static void a_lent_file_moves_and_stays_readable(void **state ATTR_UNUSED)
 	store_release(f.store, 150);
 }
 
-static void room_that_holders_keep_is_waited_for(void **state ATTR_UNUSED)
+static void room_that_holders_keep_is_waited_for(void **)
 {
 	uint64_t i;
 
@@ -259,7 +256,7 @@ static void room_that_holders_keep_is_waited_for(void **state ATTR_UNUSED)
 	are_all_there(0, 200);
 }
 
-static void damaged_bytes_do_not_move(void **state ATTR_UNUSED)
+static void damaged_bytes_do_not_move(void **)
 {
 	char *dir = f.dir;
 
@@ -288,7 +285,7 @@ static void begin_to_move(uint64_t file)
 	assert_int_equal(copies_of(file), 2);
 }
 
-static void moving_keeps_to_its_rate(void **state ATTR_UNUSED)
+static void moving_keeps_to_its_rate(void **)
 {
 	begin_to_move(1);
 	/* Two parts of 4 MiB, the second of which began after two seconds. */
@@ -299,7 +296,7 @@ static void moving_keeps_to_its_rate(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 7 * MIB), 7 * MIB);
 }
 
-static void a_file_dropped_while_it_moves_is_gone(void **state ATTR_UNUSED)
+static void a_file_dropped_while_it_moves_is_gone(void **)
 {
 	begin_to_move(1);
 	store_drop(f.store, 1);
@@ -313,8 +310,7 @@ static void a_file_dropped_while_it_moves_is_gone(void **state ATTR_UNUSED)
 	assert_int_equal(read_all(1, 7 * MIB), 7 * MIB);
 }
 
-static void a_stop_while_it_moves_keeps_it_where_it_was(
-	void **state ATTR_UNUSED)
+static void a_stop_while_it_moves_keeps_it_where_it_was(void **)
 {
 	begin_to_move(1);
 	restart();
@@ -325,7 +321,7 @@ static void a_stop_while_it_moves_keeps_it_where_it_was(
 	assert_true(totals().tiers[TIER_SSD].used < 100 * KIB);
 }
 
-static void a_crash_while_it_moves_keeps_one(void **state ATTR_UNUSED)
+static void a_crash_while_it_moves_keeps_one(void **)
 {
 	begin_to_move(1);
 	tiers_crash();
@@ -336,7 +332,7 @@ static void a_crash_while_it_moves_keeps_one(void **state ATTR_UNUSED)
 }
 
 /* The process died when both indexes told of the file. */
-static void of_two_copies_one_is_kept(void **state ATTR_UNUSED)
+static void of_two_copies_one_is_kept(void **)
 {
 	char command[1024];
 
@@ -366,7 +362,7 @@ static void of_two_copies_one_is_kept(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 0);
 }
 
-static void on_opened(struct store_req *req ATTR_UNUSED, ssize_t result)
+static void on_opened(struct store_req *, ssize_t result)
 {
 	assert_int_equal(result, 0);
 }
@@ -402,7 +398,7 @@ static void refill_and_crash(uint64_t file, size_t dropped, size_t refilled)
 	sim_run(f.loop, 0);
 }
 
-static void a_refilled_file_outlives_its_dropped_copy(void **state ATTR_UNUSED)
+static void a_refilled_file_outlives_its_dropped_copy(void **)
 {
 	for (uint64_t file = 0; file < 2; file++) {
 		tf.slowest_first = file == 0;
@@ -411,7 +407,7 @@ static void a_refilled_file_outlives_its_dropped_copy(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_restart_finds_all_where_they_were(void **state ATTR_UNUSED)
+static void a_restart_finds_all_where_they_were(void **)
 {
 	uint64_t i, in_memory = 0;
 
@@ -428,7 +424,7 @@ static void a_restart_finds_all_where_they_were(void **state ATTR_UNUSED)
 }
 
 /* What lay in memory is gone with the machine: what is left comes up. */
-static void an_empty_tier_fills_with_what_is_wanted(void **state ATTR_UNUSED)
+static void an_empty_tier_fills_with_what_is_wanted(void **)
 {
 	char command[1024];
 	uint64_t i;
@@ -446,7 +442,7 @@ static void an_empty_tier_fills_with_what_is_wanted(void **state ATTR_UNUSED)
 	assert_int_equal(tier_of(110), TIER_MEMORY);
 }
 
-static void memory_is_accounted_as_such(void **state ATTR_UNUSED)
+static void memory_is_accounted_as_such(void **)
 {
 	struct store_totals t;
 
@@ -460,7 +456,7 @@ static void memory_is_accounted_as_such(void **state ATTR_UNUSED)
 }
 
 /* Called SSD or not called anything, it takes memory. */
-static void a_tmpfs_is_memory_by_itself(void **state ATTR_UNUSED)
+static void a_tmpfs_is_memory_by_itself(void **)
 {
 	struct store_dir dir = {
 		.path = tf.dirs[TIER_MEMORY],
@@ -509,7 +505,7 @@ static void fill_sparse(uint64_t file, uint64_t size)
 }
 
 /* In memory its holes would take room, and on a disk they take none. */
-static void a_sparse_file_does_not_empty_a_faster_tier(void **state ATTR_UNUSED)
+static void a_sparse_file_does_not_empty_a_faster_tier(void **)
 {
 	struct store_totals t;
 
@@ -528,7 +524,7 @@ static void a_sparse_file_does_not_empty_a_faster_tier(void **state ATTR_UNUSED)
 	tiers_are_within();
 }
 
-static void more_than_there_is_memory_is_refused(void **state ATTR_UNUSED)
+static void more_than_there_is_memory_is_refused(void **)
 {
 	const struct store_dir dirs[] = {
 		{ .path = tf.dirs[TIER_MEMORY], .capacity = UINT64_C(1) << 50 },

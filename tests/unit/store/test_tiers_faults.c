@@ -163,7 +163,7 @@ static void at_each_call(const struct reason *r, bool stays)
 	assert_in_range(at, 8, MAX_CALLS - 1);
 }
 
-static void each_call_fails_while_files_move(void **state ATTR_UNUSED)
+static void each_call_fails_while_files_move(void **)
 {
 	static const struct reason reasons[] = {
 		{ EIO, OPENS | CREATES | WRITES | READS | REMOVES },

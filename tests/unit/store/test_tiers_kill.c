@@ -28,7 +28,7 @@ static struct shared {
 	unsigned steps;   /* finished */
 	uint64_t promoted, demoted;
 	uint64_t there[STEPS + 1]; /* a bit a file, after as many steps */
-} * shared;
+} *shared;
 
 static bool counting;
 
@@ -286,7 +286,7 @@ static void killed_with(uint64_t seed)
 		killed_at(seed, 1 + total * i / POINTS, after);
 }
 
-static void at_any_call_while_files_move(void **state ATTR_UNUSED)
+static void at_any_call_while_files_move(void **)
 {
 	uint64_t seed;
 

@@ -44,7 +44,7 @@ static unsigned random_below(uint64_t *state, unsigned n)
 	return (unsigned)(next_random(state) % n);
 }
 
-static void on_pause_over(struct timer *t ATTR_UNUSED)
+static void on_pause_over(struct timer *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -57,12 +57,12 @@ static void let_move(void)
 
 static sem_t passed;
 
-static ssize_t pass(struct task *t ATTR_UNUSED)
+static ssize_t pass(struct task *)
 {
 	return sem_post(&passed);
 }
 
-static void on_passed(struct task *t ATTR_UNUSED)
+static void on_passed(struct task *)
 {
 }
 
@@ -219,7 +219,7 @@ static void all_is_there(uint64_t seed, const enum tier *last)
 	tiers_teardown(NULL);
 }
 
-static void the_power_may_go_while_files_move(void **state ATTR_UNUSED)
+static void the_power_may_go_while_files_move(void **)
 {
 	enum tier last[FILES];
 	uint64_t seed, i, n;

@@ -140,7 +140,7 @@ static void next(struct slot *s)
 	store_fill(f.store, &s->req, on_done);
 }
 
-static void on_last(struct task *task ATTR_UNUSED)
+static void on_last(struct task *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -228,13 +228,13 @@ static void finish(void)
 	tiers_teardown(NULL);
 }
 
-static void many_at_once_with_lru(void **state ATTR_UNUSED)
+static void many_at_once_with_lru(void **)
 {
 	play("lru", 1);
 	finish();
 }
 
-static void many_at_once_with_retain(void **state ATTR_UNUSED)
+static void many_at_once_with_retain(void **)
 {
 	play("retain", 2);
 	finish();

@@ -37,7 +37,7 @@ static int make_file(unsigned step)
 	return pool;
 }
 
-static void only_the_needed_tail_goes(void **state ATTR_UNUSED)
+static void only_the_needed_tail_goes(void **)
 {
 	const int pool = make_file(2);
 	struct stat st;
@@ -59,7 +59,7 @@ static void only_the_needed_tail_goes(void **state ATTR_UNUSED)
 	close(pool);
 }
 
-static void a_complete_file_is_not_cut(void **state ATTR_UNUSED)
+static void a_complete_file_is_not_cut(void **)
 {
 	const int pool = make_file(1);
 
@@ -67,7 +67,7 @@ static void a_complete_file_is_not_cut(void **state ATTR_UNUSED)
 	close(pool);
 }
 
-static void a_linked_open_or_mapped_file_is_not_cut(void **state ATTR_UNUSED)
+static void a_linked_open_or_mapped_file_is_not_cut(void **)
 {
 	const int pool = make_file(2);
 	void *mapped;

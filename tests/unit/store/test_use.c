@@ -92,7 +92,7 @@ static void only_idle_files_yield(enum store_purpose purpose)
 	assert_int_equal(store_mount_bytes(f.store, OLD), 0);
 }
 
-static void use_survives_a_long_stop(void **state ATTR_UNUSED)
+static void use_survives_a_long_stop(void **)
 {
 	fill_with_idle_and_busy();
 	store_stop();
@@ -101,7 +101,7 @@ static void use_survives_a_long_stop(void **state ATTR_UNUSED)
 	only_idle_files_yield(STORE_FOR_READ);
 }
 
-static void use_survives_a_crash(void **state ATTR_UNUSED)
+static void use_survives_a_crash(void **)
 {
 	fill_with_idle_and_busy();
 	store_crash();
@@ -109,7 +109,7 @@ static void use_survives_a_crash(void **state ATTR_UNUSED)
 	only_idle_files_yield(STORE_FOR_READ);
 }
 
-static void use_is_saved_in_several_batches(void **state ATTR_UNUSED)
+static void use_is_saved_in_several_batches(void **)
 {
 	enum { FILES = 1100 };
 	struct store_file_state st;
@@ -125,7 +125,7 @@ static void use_is_saved_in_several_batches(void **state ATTR_UNUSED)
 	}
 }
 
-static void saves_write_at_a_limited_rate(void **state ATTR_UNUSED)
+static void saves_write_at_a_limited_rate(void **)
 {
 	char *path = mem_printf("%s/recency", f.dir);
 	struct stat st;
@@ -147,7 +147,7 @@ static void saves_write_at_a_limited_rate(void **state ATTR_UNUSED)
 	assert_in_range(bytes, 1, 20 * KIB);
 }
 
-static void lost_origins_are_learnt_at_the_next_use(void **state ATTR_UNUSED)
+static void lost_origins_are_learnt_at_the_next_use(void **)
 {
 	char *path = mem_printf("%s/recency", f.dir);
 	struct store_req req = { .mount = BUSY, .place = { { BUSY } } };
@@ -171,7 +171,7 @@ static void lost_origins_are_learnt_at_the_next_use(void **state ATTR_UNUSED)
 	only_idle_files_yield(STORE_FOR_READ);
 }
 
-static void unread_preloads_are_counted(void **state ATTR_UNUSED)
+static void unread_preloads_are_counted(void **)
 {
 	fill_with_idle_and_busy();
 	only_idle_files_yield(STORE_FOR_PRELOAD);
@@ -181,7 +181,7 @@ static void unread_preloads_are_counted(void **state ATTR_UNUSED)
 	assert_int_equal(totals().evicted_unread_bytes, 5 * SIZE);
 }
 
-static void a_quota_is_refilled_from_its_idle_files(void **state ATTR_UNUSED)
+static void a_quota_is_refilled_from_its_idle_files(void **)
 {
 	start_with(4 * MIB);
 	f.rules = (struct store_rules){ .group = 1, .quota = MIB };
@@ -193,7 +193,7 @@ static void a_quota_is_refilled_from_its_idle_files(void **state ATTR_UNUSED)
 	assert_int_equal(add(NEW, 4, STORE_FOR_PRELOAD), 3);
 }
 
-static void written_files_go_after_idle_ones(void **state ATTR_UNUSED)
+static void written_files_go_after_idle_ones(void **)
 {
 	fill_with_idle_and_busy();
 	assert_int_equal(add(WRITTEN, 4, STORE_FOR_WRITE), 4);
@@ -206,7 +206,7 @@ static void written_files_go_after_idle_ones(void **state ATTR_UNUSED)
 	assert_int_equal(cached(BUSY), 9);
 }
 
-static void granted_idle_files_are_awaited_briefly(void **state ATTR_UNUSED)
+static void granted_idle_files_are_awaited_briefly(void **)
 {
 	fill_with_idle_and_busy();
 	for (unsigned i = 0; i < 6; i++)
@@ -221,7 +221,7 @@ static void granted_idle_files_are_awaited_briefly(void **state ATTR_UNUSED)
 	assert_int_equal(fill(NEW + 1, SIZE), SIZE);
 }
 
-static void a_dropped_open_file_is_not_awaited(void **state ATTR_UNUSED)
+static void a_dropped_open_file_is_not_awaited(void **)
 {
 	fill_with_idle_and_busy();
 	assert_int_equal(close(store_grant(f.store, BUSY)), 0);
@@ -233,7 +233,7 @@ static void a_dropped_open_file_is_not_awaited(void **state ATTR_UNUSED)
 	assert_int_equal(fill(NEW + 7, SIZE), ERR_NOT_ADMITTED);
 }
 
-static void replicas_displace_only_idle_files(void **state ATTR_UNUSED)
+static void replicas_displace_only_idle_files(void **)
 {
 	uint64_t id = NEW;
 
@@ -250,7 +250,7 @@ static void replicas_displace_only_idle_files(void **state ATTR_UNUSED)
 	assert_int_equal(cached(OLD), 0);
 }
 
-static void a_huge_file_loses_only_its_tail(void **state ATTR_UNUSED)
+static void a_huge_file_loses_only_its_tail(void **)
 {
 	const uint64_t size = 100 * MIB;
 	uint64_t at = 0;
@@ -272,7 +272,7 @@ static void a_huge_file_loses_only_its_tail(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 0);
 }
 
-static void a_tail_is_also_cut_after_a_restart(void **state ATTR_UNUSED)
+static void a_tail_is_also_cut_after_a_restart(void **)
 {
 	struct statfs fs;
 
@@ -287,7 +287,7 @@ static void a_tail_is_also_cut_after_a_restart(void **state ATTR_UNUSED)
 }
 
 /* The worker dies after the grant, but before it records the last fill. */
-static void a_grant_of_a_dead_worker_keeps_its_bytes(void **state ATTR_UNUSED)
+static void a_grant_of_a_dead_worker_keeps_its_bytes(void **)
 {
 	char *index = mem_printf("%s/index", f.dir);
 	char got[64], want[64];
@@ -312,7 +312,7 @@ static void a_grant_of_a_dead_worker_keeps_its_bytes(void **state ATTR_UNUSED)
 }
 
 /* Policy changes grow the index faster than evictions would. */
-static void a_full_cache_still_rewrites_its_index(void **state ATTR_UNUSED)
+static void a_full_cache_still_rewrites_its_index(void **)
 {
 	uint64_t id = 1, files;
 
@@ -330,7 +330,7 @@ static void a_full_cache_still_rewrites_its_index(void **state ATTR_UNUSED)
 	assert_true(totals().files > files - 50);
 }
 
-static void a_copy_displaces_the_files_already_copied(void **state ATTR_UNUSED)
+static void a_copy_displaces_the_files_already_copied(void **)
 {
 	unsigned n;
 
@@ -349,7 +349,7 @@ static void a_copy_displaces_the_files_already_copied(void **state ATTR_UNUSED)
 	assert_int_equal(cached(NEW), n);
 }
 
-static void copied_files_in_use_outlast_idle_ones(void **state ATTR_UNUSED)
+static void copied_files_in_use_outlast_idle_ones(void **)
 {
 	start_with(4 * MIB);
 	add(OLD, 10, STORE_FOR_READ);
@@ -385,7 +385,7 @@ static ssize_t drop_second_half(uint64_t file)
 	return result;
 }
 
-static void a_file_that_was_granted_is_never_cut(void **state ATTR_UNUSED)
+static void a_file_that_was_granted_is_never_cut(void **)
 {
 	for (uint64_t file = 1; file <= 2; file++)
 		assert_int_equal(fill(file, 8 * MIB), 8 * MIB);
@@ -403,7 +403,7 @@ static void a_file_that_was_granted_is_never_cut(void **state ATTR_UNUSED)
 
 static ssize_t blocks_result;
 
-static void on_blocks_dropped(struct store_req *req ATTR_UNUSED, ssize_t result)
+static void on_blocks_dropped(struct store_req *, ssize_t result)
 {
 	blocks_result = result;
 }
@@ -433,7 +433,7 @@ static void check_only_middle_block(uint64_t file, uint64_t size)
 	assert_int_equal(read_range(file, size, 4 * MIB, 4 * MIB), 4 * MIB);
 }
 
-static void blocks_are_dropped_without_harm_to_a_grant(void **state ATTR_UNUSED)
+static void blocks_are_dropped_without_harm_to_a_grant(void **)
 {
 	const uint64_t size = 9 * MIB + 5;
 	char before[4096], after[4096];
@@ -461,7 +461,7 @@ static void blocks_are_dropped_without_harm_to_a_grant(void **state ATTR_UNUSED)
 		check_only_middle_block(file, size);
 }
 
-static void blocks_stay_if_their_copy_has_no_room(void **state ATTR_UNUSED)
+static void blocks_stay_if_their_copy_has_no_room(void **)
 {
 	start_with(12 * MIB);
 	assert_int_equal(fill(1, 9 * MIB), 9 * MIB);

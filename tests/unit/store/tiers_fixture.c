@@ -30,7 +30,7 @@ static char *make_dir(enum tier t)
 	return dir;
 }
 
-int tiers_setup(void **state ATTR_UNUSED)
+int tiers_setup(void **)
 {
 	enum tier t;
 
@@ -47,7 +47,7 @@ int tiers_setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-int tiers_teardown(void **state ATTR_UNUSED)
+int tiers_teardown(void **)
 {
 	enum tier t;
 
@@ -61,7 +61,7 @@ int tiers_teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_let_go(void *owner ATTR_UNUSED, const uint64_t *files, size_t n)
+static void on_let_go(void *, const uint64_t *files, size_t n)
 {
 	size_t i;
 

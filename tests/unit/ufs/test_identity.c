@@ -26,7 +26,7 @@ static char *name_of(const struct object *o)
 	return name;
 }
 
-static void a_name_has_server_bucket_and_key(void **state ATTR_UNUSED)
+static void a_name_has_server_bucket_and_key(void **)
 {
 	static const struct {
 		int object;
@@ -83,7 +83,7 @@ static bool is_strong(const char *uri, const char *version)
 	return v.len > 0;
 }
 
-static void weak_versions_are_not_shared(void **state ATTR_UNUSED)
+static void weak_versions_are_not_shared(void **)
 {
 	assert_true(is_strong("s3://bucket", "0001-2"));
 	assert_false(is_strong("s3://bucket", ""));

@@ -14,7 +14,7 @@ static size_t link_len(const char *path)
 	return ufs_link_path_len(path, strlen(path));
 }
 
-static void an_object_stands_for_one_valid_name(void **state ATTR_UNUSED)
+static void an_object_stands_for_one_valid_name(void **)
 {
 	static const char *const ordinary[] = {
 		"",
@@ -34,7 +34,7 @@ static void an_object_stands_for_one_valid_name(void **state ATTR_UNUSED)
 		assert_int_equal(link_len(ordinary[i]), 0);
 }
 
-static void the_name_of_an_object_has_255_bytes(void **state ATTR_UNUSED)
+static void the_name_of_an_object_has_255_bytes(void **)
 {
 	char name[256 + 1];
 
@@ -45,8 +45,7 @@ static void the_name_of_an_object_has_255_bytes(void **state ATTR_UNUSED)
 	assert_int_equal(link_len(name + 1), UFS_LINK_NAME_MAX);
 }
 
-static void a_key_precedes_only_if_it_does_in_every_storage(
-	void **state ATTR_UNUSED)
+static void a_key_precedes_only_if_it_does_in_every_storage(void **)
 {
 	assert_true(link_key_precedes("a", "b"));
 	assert_true(link_key_precedes("a", "a.rclonelink"));

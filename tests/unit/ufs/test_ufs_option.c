@@ -27,13 +27,13 @@ static const char *key_of(const char *first, const char *second)
 	return ufs_option_text(&o, "x.key", NULL);
 }
 
-static void an_alias_means_our_name(void **state ATTR_UNUSED)
+static void an_alias_means_our_name(void **)
 {
 	assert_string_equal(key_of("fs.buffer", "fs.key"), "2");
 	assert_string_equal(key_of("x.key", "fs.key"), "refused");
 }
 
-static void the_option_for_this_account_wins(void **state ATTR_UNUSED)
+static void the_option_for_this_account_wins(void **)
 {
 	assert_string_equal(key_of("fs.key", "fs.key.ours.example"), "2");
 	assert_string_equal(key_of("fs.key", "fs.bucket.ours.key"), "2");
@@ -41,13 +41,13 @@ static void the_option_for_this_account_wins(void **state ATTR_UNUSED)
 			    "refused");
 }
 
-static void the_option_for_another_account_is_ignored(void **state ATTR_UNUSED)
+static void the_option_for_another_account_is_ignored(void **)
 {
 	assert_null(key_of("fs.key.ours2", "fs.bucket.ours.too.key"));
 	assert_string_equal(key_of("fs.key.theirs", "fs.key"), "2");
 }
 
-static void other_names_are_unknown(void **state ATTR_UNUSED)
+static void other_names_are_unknown(void **)
 {
 	static const char *const names[] = { "x.key", "x.site.*", NULL };
 	const struct ufs_ops ops = { .options = names, .aliases = aliases };

@@ -70,7 +70,7 @@ static void send_part(struct ufs_part *part)
 	loop_post(f.parts.loop, &part->task, on_sent);
 }
 
-static void on_ended(struct ufs_parts *parts ATTR_UNUSED, int code)
+static void on_ended(struct ufs_parts *, int code)
 {
 	assert_int_equal(code, 0);
 	f.ended = true;
@@ -101,7 +101,7 @@ static uint64_t put_open(uint64_t length, bool grows)
 	return f.n;
 }
 
-static void buffers_return_to_the_pool(void **state ATTR_UNUSED)
+static void buffers_return_to_the_pool(void **)
 {
 	void *spares[UFS_PARTS_WIDTH];
 	bool is_reused = false;
@@ -116,7 +116,7 @@ static void buffers_return_to_the_pool(void **state ATTR_UNUSED)
 	assert_true(is_reused || WITH_ASAN);
 }
 
-static void the_file_may_end_anywhere(void **state ATTR_UNUSED)
+static void the_file_may_end_anywhere(void **)
 {
 	static const uint64_t lengths[] = { 1,    2,     16,    17,   999,
 					    1000, 1001,  1004,  1005, 5000,
@@ -128,8 +128,7 @@ static void the_file_may_end_anywhere(void **state ATTR_UNUSED)
 	}
 }
 
-static void the_longest_file_has_no_more_parts_than_s3_takes(
-	void **state ATTR_UNUSED)
+static void the_longest_file_has_no_more_parts_than_s3_takes(void **)
 {
 	const uint64_t in_parts_of_8_mib = UINT64_C(1) << (42 - 23);
 
@@ -147,7 +146,7 @@ static void *gate_begin(struct ufs_write *w, size_t len, bool extra)
 }
 
 /* The room is gone after 100 parts. */
-static void gate_end(struct ufs_write *w, void *ticket, bool sent ATTR_UNUSED)
+static void gate_end(struct ufs_write *w, void *ticket, bool)
 {
 	assert_ptr_equal(ticket, w);
 	f.tickets--;
@@ -171,7 +170,7 @@ static void send_gated(struct ufs_part *part)
 	loop_post(f.parts.loop, &part->task, on_gated_sent);
 }
 
-static void on_gated_ended(struct ufs_parts *parts ATTR_UNUSED, int code)
+static void on_gated_ended(struct ufs_parts *, int code)
 {
 	assert_int_equal(f.tickets, 0);
 	f.code = code;
@@ -203,20 +202,20 @@ static int put_gated(unsigned width, uint64_t failing)
 	return f.code;
 }
 
-static void a_gate_adds_and_withdraws_parts(void **state ATTR_UNUSED)
+static void a_gate_adds_and_withdraws_parts(void **)
 {
 	assert_int_equal(put_gated(0, 0), 0);
 	assert_int_equal(f.n, 300);
 	assert_int_equal(f.most_tickets, 40);
 }
 
-static void a_failure_returns_all_tickets(void **state ATTR_UNUSED)
+static void a_failure_returns_all_tickets(void **)
 {
 	for (uint64_t failing = 1; failing <= 300; failing += 23)
 		assert_int_equal(put_gated(0, failing), -EIO);
 }
 
-static void a_gate_cannot_exceed_the_storages_width(void **state ATTR_UNUSED)
+static void a_gate_cannot_exceed_the_storages_width(void **)
 {
 	assert_int_equal(put_gated(1, 0), 0);
 	assert_int_equal(f.most_tickets, 0);
@@ -238,7 +237,7 @@ static void copy_part(struct ufs_part *part)
 	loop_post(f.parts.loop, &part->task, on_copied);
 }
 
-static void a_copy_follows_its_width(void **state ATTR_UNUSED)
+static void a_copy_follows_its_width(void **)
 {
 	f = (struct fixture){ .parts = { .w = &f.write,
 					 .loop = sim_new(),

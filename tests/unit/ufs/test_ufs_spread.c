@@ -129,7 +129,7 @@ static void on_poll(struct timer *t)
 		assert_true(condition);                              \
 	} while (0)
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	const struct loop_pool_options o = { .name = "fetch",
 					     .most = LOOPS,
@@ -145,7 +145,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.spread)
 		ufs_spread_close(f.spread);
@@ -199,7 +199,7 @@ static void assert_read(unsigned i)
 	assert_memory_equal(f.reads[i].buf, BYTES, 10);
 }
 
-static void all_loops_share_one_limit(void **state ATTR_UNUSED)
+static void all_loops_share_one_limit(void **)
 {
 	open_s3("2");
 	for (unsigned i = 0; i < READS; i++)
@@ -216,7 +216,7 @@ static void all_loops_share_one_limit(void **state ATTR_UNUSED)
 		assert_read(i);
 }
 
-static void progress_is_reported_before_the_end(void **state ATTR_UNUSED)
+static void progress_is_reported_before_the_end(void **)
 {
 	open_s3("2");
 	http_fake_answer(f.server, HEAD "0123", false);
@@ -228,7 +228,7 @@ static void progress_is_reported_before_the_end(void **state ATTR_UNUSED)
 	assert_int_equal(f.reads[0].result, -ECANCELED);
 }
 
-static void cancelled_reads_return_their_slots(void **state ATTR_UNUSED)
+static void cancelled_reads_return_their_slots(void **)
 {
 	open_s3("1");
 	for (unsigned i = 0; i < READS; i++)
@@ -248,7 +248,7 @@ static void cancelled_reads_return_their_slots(void **state ATTR_UNUSED)
 	assert_read(0);
 }
 
-static void the_primary_reads_if_no_secondary_opens(void **state ATTR_UNUSED)
+static void the_primary_reads_if_no_secondary_opens(void **)
 {
 	f.secondaries_fail = true;
 	open_s3("2");
@@ -261,7 +261,7 @@ static void the_primary_reads_if_no_secondary_opens(void **state ATTR_UNUSED)
 	assert_int_equal(f.secondaries, 1);
 }
 
-static void the_primary_repeats_a_refused_first_read(void **state ATTR_UNUSED)
+static void the_primary_repeats_a_refused_first_read(void **)
 {
 	open_s3("2");
 	http_fake_answer(f.server, REFUSAL, false);
@@ -271,7 +271,7 @@ static void the_primary_repeats_a_refused_first_read(void **state ATTR_UNUSED)
 	assert_read(0);
 }
 
-static void errors_of_a_working_secondary_are_final(void **state ATTR_UNUSED)
+static void errors_of_a_working_secondary_are_final(void **)
 {
 	open_s3("2");
 	http_fake_answer(f.server, HEAD BYTES, false);
@@ -298,7 +298,7 @@ static void on_growing_progress(struct ufs_req *req, size_t n)
 }
 
 /* The server ignores ranges, so the interrupted read cannot resume. */
-static void a_read_is_declined_after_its_first_bytes(void **state ATTR_UNUSED)
+static void a_read_is_declined_after_its_first_bytes(void **)
 {
 	const struct ufs_option option = { "http.recheck", "false" };
 	struct read *lookup = &f.reads[0], *r = &f.reads[1];
@@ -348,7 +348,7 @@ static unsigned loops_in_use(void)
 	return n;
 }
 
-static void the_number_of_loops_follows_the_load(void **state ATTR_UNUSED)
+static void the_number_of_loops_follows_the_load(void **)
 {
 	loop_pool_free(f.loops);
 	f.loops = loop_pool_new(
@@ -363,7 +363,7 @@ static void the_number_of_loops_follows_the_load(void **state ATTR_UNUSED)
 	assert_int_equal(loops_in_use(), 0);
 }
 
-static void an_overloaded_loop_sheds_jobs(void **state ATTR_UNUSED)
+static void an_overloaded_loop_sheds_jobs(void **)
 {
 	struct loop *first;
 	unsigned shed = 0;
@@ -395,7 +395,7 @@ struct upload {
 	int code;
 };
 
-static void upload_pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *pull)
+static void upload_pull(struct ufs_write *, struct ufs_pull *pull)
 {
 	memset(pull->buf, 'x', pull->len);
 	pull->done(pull, 0);
@@ -434,7 +434,7 @@ static struct ufs *upload_start(struct upload *u)
 	return storage;
 }
 
-static void another_loop_sends_and_repeats_an_upload(void **state ATTR_UNUSED)
+static void another_loop_sends_and_repeats_an_upload(void **)
 {
 	struct upload u = { 0 };
 
@@ -453,7 +453,7 @@ static void another_loop_sends_and_repeats_an_upload(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 
-static void another_loop_obeys_the_fencing_lease(void **state ATTR_UNUSED)
+static void another_loop_obeys_the_fencing_lease(void **)
 {
 	struct upload u = { .fenced = true };
 
@@ -464,7 +464,7 @@ static void another_loop_obeys_the_fencing_lease(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 0);
 }
 
-static void a_cancelled_upload_may_have_been_stored(void **state ATTR_UNUSED)
+static void a_cancelled_upload_may_have_been_stored(void **)
 {
 	struct upload u = { 0 };
 	struct ufs *storage = upload_start(&u);
@@ -492,7 +492,7 @@ static bool hands_over(unsigned percent, bool is_long)
 	return handed;
 }
 
-static void long_jobs_are_handed_over_at_a_lower_load(void **state ATTR_UNUSED)
+static void long_jobs_are_handed_over_at_a_lower_load(void **)
 {
 	assert_false(hands_over(10, true));
 	assert_false(hands_over(45, false));

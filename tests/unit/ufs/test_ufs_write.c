@@ -57,18 +57,18 @@ static struct fixture {
 	unsigned may; /* how many times may_publish() succeeds */
 } f;
 
-static void pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *p)
+static void pull(struct ufs_write *, struct ufs_pull *p)
 {
 	memset(p->buf, 'x', p->len);
 	p->done(p, 0);
 }
 
-static bool may_publish(struct ufs_write *w ATTR_UNUSED)
+static bool may_publish(struct ufs_write *)
 {
 	return f.may && f.may--;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const char *const paths[] = { "a&b", "c" };
 
@@ -94,7 +94,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.ufs)
 		f.ufs->ops->close(f.ufs);
@@ -176,7 +176,7 @@ static void lose_answer(void)
 			 "HTTP/1.1 200 X\r\nContent-Length: 9\r\n\r\n", true);
 }
 
-static void on_written(struct ufs_write *w ATTR_UNUSED, int code)
+static void on_written(struct ufs_write *, int code)
 {
 	f.code = code;
 	loop_uv_stop(f.env.loop);
@@ -202,7 +202,7 @@ static void assert_version(const char *version)
 	assert_memory_equal(f.w.version.bytes, version, strlen(version));
 }
 
-static void parts_reach_the_longest_file(void **state ATTR_UNUSED)
+static void parts_reach_the_longest_file(void **)
 {
 	const uint64_t size = UINT64_C(1) << 42;
 
@@ -215,7 +215,7 @@ static void parts_reach_the_longest_file(void **state ATTR_UNUSED)
 
 /* ---- S3 ---- */
 
-static void a_put_has_a_checksum_and_its_options(void **state ATTR_UNUSED)
+static void a_put_has_a_checksum_and_its_options(void **)
 {
 	open_s3("s3.kms-key", "alias/k");
 	answer(400, "", ERROR("BadDigest"));
@@ -234,7 +234,7 @@ static void a_put_has_a_checksum_and_its_options(void **state ATTR_UNUSED)
 }
 
 /* As on Amazon S3.  A body that was damaged on its way is sent again. */
-static void a_put_has_a_crc_where_that_is_verified(void **state ATTR_UNUSED)
+static void a_put_has_a_crc_where_that_is_verified(void **)
 {
 	struct s3 *s3;
 
@@ -258,7 +258,7 @@ static void a_put_has_a_crc_where_that_is_verified(void **state ATTR_UNUSED)
 	assert_true(was_sent("Content-MD5: +w4ix5rHVnnpiB5roYOzVA==\r\n"));
 }
 
-static void write_errors_keep_their_errno(void **state ATTR_UNUSED)
+static void write_errors_keep_their_errno(void **)
 {
 	open_s3(NULL, NULL);
 	answer(403, "", ERROR("QuotaExceeded"));
@@ -273,7 +273,7 @@ static void write_errors_keep_their_errno(void **state ATTR_UNUSED)
 	assert_false(f.w.unsure);
 }
 
-static void the_last_bytes_wait_for_permission(void **state ATTR_UNUSED)
+static void the_last_bytes_wait_for_permission(void **)
 {
 	open_s3(NULL, NULL);
 	f.w.stat.size = MIB;
@@ -283,7 +283,7 @@ static void the_last_bytes_wait_for_permission(void **state ATTR_UNUSED)
 	assert_false(f.w.unsure);
 }
 
-static void a_lost_response_makes_the_result_unsure(void **state ATTR_UNUSED)
+static void a_lost_response_makes_the_result_unsure(void **)
 {
 	open_s3(NULL, NULL);
 	lose_answer();
@@ -301,7 +301,7 @@ static void answer_two_parts(void)
 	answer(200, "ETag: \"00112233445566778899aabbccddeeff\"\r\n", "");
 }
 
-static void a_completion_may_fail_inside_a_200(void **state ATTR_UNUSED)
+static void a_completion_may_fail_inside_a_200(void **)
 {
 	open_s3(NULL, NULL);
 	answer_two_parts();
@@ -320,7 +320,7 @@ static void a_completion_may_fail_inside_a_200(void **state ATTR_UNUSED)
 	assert_true(was_sent("DELETE /bucket/k?uploadId=u%2B1 "));
 }
 
-static void a_successful_completion_is_verified(void **state ATTR_UNUSED)
+static void a_successful_completion_is_verified(void **)
 {
 	open_s3(NULL, NULL);
 	f.w.receipt = "u\n0\np";
@@ -341,7 +341,7 @@ static void a_successful_completion_is_verified(void **state ATTR_UNUSED)
 	assert_true(f.w.unsure);
 }
 
-static void a_conflicting_completion_is_not_repeated(void **state ATTR_UNUSED)
+static void a_conflicting_completion_is_not_repeated(void **)
 {
 	open_s3(NULL, NULL);
 	f.w.condition.kind = UFS_IF_ABSENT;
@@ -367,7 +367,7 @@ static void lose_completion(const char *etag)
 	free(head);
 }
 
-static void only_our_etag_proves_a_completion(void **state ATTR_UNUSED)
+static void only_our_etag_proves_a_completion(void **)
 {
 	open_s3(NULL, NULL);
 	lose_completion("99556f33a844eb186c38a2f61f5350d3-2");
@@ -380,7 +380,7 @@ static void only_our_etag_proves_a_completion(void **state ATTR_UNUSED)
 	assert_true(f.w.unsure);
 }
 
-static void uploads_of_other_users_are_not_aborted(void **state ATTR_UNUSED)
+static void uploads_of_other_users_are_not_aborted(void **)
 {
 	open_s3(NULL, NULL);
 	answer(200, "", UPLOADS(UPLOAD("theirs", "other")));
@@ -402,7 +402,7 @@ static void uploads_of_other_users_are_not_aborted(void **state ATTR_UNUSED)
 	assert_int_equal(run(f.ops->discard), 0);
 }
 
-static void a_staged_upload_outlives_sweeps_and_errors(void **state ATTR_UNUSED)
+static void a_staged_upload_outlives_sweeps_and_errors(void **)
 {
 	char *receipt;
 
@@ -439,7 +439,7 @@ static void a_staged_upload_outlives_sweeps_and_errors(void **state ATTR_UNUSED)
 	free(receipt);
 }
 
-static void an_undeleted_key_fails_its_batch(void **state ATTR_UNUSED)
+static void an_undeleted_key_fails_its_batch(void **)
 {
 	open_s3("s3.max-requests", "1");
 	answer(200, "",
@@ -452,7 +452,7 @@ static void an_undeleted_key_fails_its_batch(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.w.err.msg, "s3://bucket/c: 403"));
 }
 
-static void a_server_without_batches_is_asked_once(void **state ATTR_UNUSED)
+static void a_server_without_batches_is_asked_once(void **)
 {
 	int i;
 
@@ -465,7 +465,7 @@ static void a_server_without_batches_is_asked_once(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 5);
 }
 
-static void a_copy_over_5_gib_goes_in_parts(void **state ATTR_UNUSED)
+static void a_copy_over_5_gib_goes_in_parts(void **)
 {
 	int i;
 
@@ -488,7 +488,7 @@ static void a_copy_over_5_gib_goes_in_parts(void **state ATTR_UNUSED)
 	assert_true(was_sent("<PartNumber>21</PartNumber>"));
 }
 
-static void an_empty_object_has_a_checksum(void **state ATTR_UNUSED)
+static void an_empty_object_has_a_checksum(void **)
 {
 	static const char md5[] = "Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\n";
 
@@ -508,7 +508,7 @@ static void an_empty_object_has_a_checksum(void **state ATTR_UNUSED)
 	"x-amz-server-side-encryption: aws:kms\r\n" \
 	"x-amz-server-side-encryption-aws-kms-key-id: arn:k1\r\n"
 
-static void a_copy_keeps_class_and_key(void **state ATTR_UNUSED)
+static void a_copy_keeps_class_and_key(void **)
 {
 	open_s3("s3.copy-cutoff", "5M");
 	describe(5, "7", CLASS_AND_KEY);
@@ -530,7 +530,7 @@ static void a_copy_keeps_class_and_key(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.w.err.msg, "s3:PutObjectTagging"));
 }
 
-static void the_kms_key_of_the_mount_wins(void **state ATTR_UNUSED)
+static void the_kms_key_of_the_mount_wins(void **)
 {
 	open_s3("s3.kms-key", "alias/k2");
 	describe(5, "7", CLASS_AND_KEY);
@@ -540,12 +540,12 @@ static void the_kms_key_of_the_mount_wins(void **state ATTR_UNUSED)
 	assert_false(was_sent("arn:k1"));
 }
 
-static void answer_copy(struct timer *t ATTR_UNUSED)
+static void answer_copy(struct timer *)
 {
 	answer(200, "", COPIED);
 }
 
-static void a_long_copy_may_be_silent(void **state ATTR_UNUSED)
+static void a_long_copy_may_be_silent(void **)
 {
 	struct timer late;
 
@@ -559,7 +559,7 @@ static void a_long_copy_may_be_silent(void **state ATTR_UNUSED)
 	assert_false(f.w.unsure);
 }
 
-static void parts_of_a_changed_source_are_dropped(void **state ATTR_UNUSED)
+static void parts_of_a_changed_source_are_dropped(void **)
 {
 	int i;
 
@@ -578,7 +578,7 @@ static void parts_of_a_changed_source_are_dropped(void **state ATTR_UNUSED)
 	assert_true(was_sent("DELETE /bucket/t?uploadId="));
 }
 
-static void a_lost_answer_is_no_conflict(void **state ATTR_UNUSED)
+static void a_lost_answer_is_no_conflict(void **)
 {
 	open_s3(NULL, NULL);
 	f.w.condition.kind = UFS_IF_ABSENT;
@@ -594,7 +594,7 @@ static void a_lost_answer_is_no_conflict(void **state ATTR_UNUSED)
 	assert_int_equal(run(f.ops->put), ERR_CONFLICT);
 }
 
-static void a_completion_may_meet_another_writer(void **state ATTR_UNUSED)
+static void a_completion_may_meet_another_writer(void **)
 {
 	open_s3(NULL, NULL);
 	f.w.condition = (struct ufs_condition){ .kind = UFS_IF_VERSION,
@@ -610,8 +610,7 @@ static void a_completion_may_meet_another_writer(void **state ATTR_UNUSED)
 	assert_true(was_sent("DELETE /bucket/k?uploadId="));
 }
 
-static void the_target_is_checked_if_conditions_are_ignored(
-	void **state ATTR_UNUSED)
+static void the_target_is_checked_if_conditions_are_ignored(void **)
 {
 	open_s3(NULL, NULL);
 	f.w.condition.kind = UFS_IF_ABSENT;
@@ -629,7 +628,7 @@ static void the_target_is_checked_if_conditions_are_ignored(
 	assert_int_equal(http_fake_requests(f.server), 7);
 }
 
-static void a_retry_checks_its_condition_again(void **state ATTR_UNUSED)
+static void a_retry_checks_its_condition_again(void **)
 {
 	open_s3(NULL, NULL);
 	f.w.condition.kind = UFS_IF_ABSENT;
@@ -650,7 +649,7 @@ static void a_retry_checks_its_condition_again(void **state ATTR_UNUSED)
 
 /* ---- other storages ---- */
 
-static void hdfs_sends_a_checked_rename_once(void **state ATTR_UNUSED)
+static void hdfs_sends_a_checked_rename_once(void **)
 {
 	open_hdfs();
 	answer(200, "", STATUS("3"));
@@ -674,7 +673,7 @@ static void hdfs_sends_a_checked_rename_once(void **state ATTR_UNUSED)
 }
 
 /* A proxy may answer 503 after it has passed the request on. */
-static void hdfs_recognizes_a_rename_behind_a_503(void **state ATTR_UNUSED)
+static void hdfs_recognizes_a_rename_behind_a_503(void **)
 {
 	open_hdfs();
 	answer(200, "", STATUS("3"));
@@ -690,7 +689,7 @@ static void hdfs_recognizes_a_rename_behind_a_503(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 6);
 }
 
-static void google_refuses_the_last_chunk(void **state ATTR_UNUSED)
+static void google_refuses_the_last_chunk(void **)
 {
 	open_gcs();
 	f.w.condition = (struct ufs_condition){ .kind = UFS_IF_VERSION,
@@ -708,7 +707,7 @@ static void google_refuses_the_last_chunk(void **state ATTR_UNUSED)
 	assert_true(was_sent("\"acached-tag\":\"00000000000000ab\""));
 }
 
-static void a_long_rewrite_goes_in_short_calls(void **state ATTR_UNUSED)
+static void a_long_rewrite_goes_in_short_calls(void **)
 {
 	open_gcs();
 	f.w.stat.size = 1024 * MIB;
@@ -718,7 +717,7 @@ static void a_long_rewrite_goes_in_short_calls(void **state ATTR_UNUSED)
 	assert_true(was_sent("&maxBytesRewrittenPerCall=268435456 "));
 }
 
-static void hdfs_refuses_a_target_that_has_appeared(void **state ATTR_UNUSED)
+static void hdfs_refuses_a_target_that_has_appeared(void **)
 {
 	open_hdfs();
 	f.w.condition.kind = UFS_IF_ABSENT;
@@ -732,7 +731,7 @@ static void hdfs_refuses_a_target_that_has_appeared(void **state ATTR_UNUSED)
 	assert_true(was_sent("&renameoptions=NONE&"));
 }
 
-static void a_chunk_that_was_cut_is_sent_again(void **state ATTR_UNUSED)
+static void a_chunk_that_was_cut_is_sent_again(void **)
 {
 	open_gcs();
 	f.w.stat.size = 32 * MIB + 1;
@@ -750,7 +749,7 @@ static void a_chunk_that_was_cut_is_sent_again(void **state ATTR_UNUSED)
 		       "Content-Range: bytes 33554432-33554432/33554433\r\n"));
 }
 
-static void google_gets_the_checksum(void **state ATTR_UNUSED)
+static void google_gets_the_checksum(void **)
 {
 	open_gcs();
 	answer(200, "", OBJECT("k", "5"));
@@ -758,7 +757,7 @@ static void google_gets_the_checksum(void **state ATTR_UNUSED)
 	assert_true(was_sent("X-Goog-Hash: crc32c=97N5Rg==\r\n"));
 }
 
-static void a_rewrite_continues_until_it_is_done(void **state ATTR_UNUSED)
+static void a_rewrite_continues_until_it_is_done(void **)
 {
 	open_gcs();
 	answer(200, "", "{\"done\":false,\"rewriteToken\":\"a+\"}");
@@ -771,7 +770,7 @@ static void a_rewrite_continues_until_it_is_done(void **state ATTR_UNUSED)
 	assert_int_equal(run(f.ops->copy), ERR_CHANGED);
 }
 
-static void a_pending_copy_is_waited_for(void **state ATTR_UNUSED)
+static void a_pending_copy_is_waited_for(void **)
 {
 	open_azure();
 	answer(202, "ETag: \"1\"\r\nx-ms-copy-status: pending\r\n", "");
@@ -784,7 +783,7 @@ static void a_pending_copy_is_waited_for(void **state ATTR_UNUSED)
 	assert_int_equal(run(f.ops->copy), -EIO);
 }
 
-static void a_hierarchical_directory_may_stay(void **state ATTR_UNUSED)
+static void a_hierarchical_directory_may_stay(void **)
 {
 	open_azure();
 	f.w.n_paths = 1;
@@ -797,7 +796,7 @@ static void a_hierarchical_directory_may_stay(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 
-static void on_stat(struct ufs_req *req ATTR_UNUSED, ssize_t result)
+static void on_stat(struct ufs_req *, ssize_t result)
 {
 	f.code = (int)result;
 	loop_uv_stop(f.env.loop);
@@ -821,7 +820,7 @@ static void check_marker(const char *object, const char *none,
 	f.w.stat.mode = S_IFDIR;
 }
 
-static void an_empty_gcs_object_may_be_a_marker(void **state ATTR_UNUSED)
+static void an_empty_gcs_object_may_be_a_marker(void **)
 {
 	open_gcs();
 	check_marker(OBJECT("k", "0"), "{\"kind\":\"storage#objects\"}",
@@ -841,7 +840,7 @@ static void an_empty_gcs_object_may_be_a_marker(void **state ATTR_UNUSED)
 	"<EnumerationResults><Blobs>" them \
 	"</Blobs><NextMarker/></EnumerationResults>"
 
-static void an_empty_blob_may_be_a_marker(void **state ATTR_UNUSED)
+static void an_empty_blob_may_be_a_marker(void **)
 {
 	open_azure();
 	check_marker("", BLOBS(""),
@@ -862,7 +861,7 @@ static int rename_twice(const char *target)
 	return run(f.ops->rename);
 }
 
-static void the_target_confirms_a_lost_rename(void **state ATTR_UNUSED)
+static void the_target_confirms_a_lost_rename(void **)
 {
 	open_hdfs();
 	assert_int_equal(rename_twice(STATUS("3")), 0);
@@ -870,7 +869,7 @@ static void the_target_confirms_a_lost_rename(void **state ATTR_UNUSED)
 	assert_int_equal(rename_twice(STATUS("4")), -EIO);
 }
 
-static void a_rename_that_returns_false_has_failed(void **state ATTR_UNUSED)
+static void a_rename_that_returns_false_has_failed(void **)
 {
 	open_hdfs();
 	answer(200, "", STATUS("3"));

@@ -17,7 +17,7 @@ static struct fixture {
 	uint8_t body[FRAME_HEADER_MAX], out[FRAME_HEADER_MAX];
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	size_t i;
 
@@ -27,7 +27,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	msgpack_zone_destroy(&f.zone);
 	return 0;
@@ -39,7 +39,7 @@ static int get(const void *bytes, size_t len, struct envelope *e)
 	return compressed_get(e, &f.zone);
 }
 
-static void a_body_comes_back_as_it_was(void **state ATTR_UNUSED)
+static void a_body_comes_back_as_it_was(void **)
 {
 	static const size_t lengths[] = { 200, LEN, FRAME_HEADER_MAX };
 	struct envelope e;
@@ -56,7 +56,7 @@ static void a_body_comes_back_as_it_was(void **state ATTR_UNUSED)
 }
 
 /* These exact bytes are part of the protocol. */
-static void the_wire_format_is_stable(void **state ATTR_UNUSED)
+static void the_wire_format_is_stable(void **)
 {
 	static const char bytes[] = "\xc6\0\0\0\x09\0\0\0\x04\x40\x93\7\xc2";
 	struct envelope e;
@@ -67,7 +67,7 @@ static void the_wire_format_is_stable(void **state ATTR_UNUSED)
 	assert_memory_equal(e.body, "\x93\7\xc2", 4);
 }
 
-static void incompressible_bodies_are_not_compressed(void **state ATTR_UNUSED)
+static void incompressible_bodies_are_not_compressed(void **)
 {
 	size_t i;
 
@@ -83,7 +83,7 @@ static void incompressible_bodies_are_not_compressed(void **state ATTR_UNUSED)
 	assert_int_equal(compressed_put(f.body, 0, f.out), 0);
 }
 
-static void an_impossible_length_is_refused(void **state ATTR_UNUSED)
+static void an_impossible_length_is_refused(void **)
 {
 	const size_t n = compressed_put(f.body, LEN, f.out);
 	struct envelope e;
@@ -104,8 +104,7 @@ static void an_impossible_length_is_refused(void **state ATTR_UNUSED)
 }
 
 /* Five bytes cannot expand to 1 MiB, and must not allocate that much. */
-static void a_block_too_small_for_its_length_reserves_nothing(
-	void **state ATTR_UNUSED)
+static void a_block_too_small_for_its_length_reserves_nothing(void **)
 {
 	static const char bytes[] = "\xc6\0\0\0\x09\0\x10\0\0\x1f\0\1\0\xff";
 	const msgpack_zone before = f.zone;
@@ -115,7 +114,7 @@ static void a_block_too_small_for_its_length_reserves_nothing(
 	assert_memory_equal(&before, &f.zone, sizeof(before));
 }
 
-static void a_malformed_binary_is_refused(void **state ATTR_UNUSED)
+static void a_malformed_binary_is_refused(void **)
 {
 	struct envelope e;
 
@@ -177,7 +176,7 @@ static double us_a_round(clock_t since)
 }
 
 /* Prints the server's and the client's CPU time, in microseconds. */
-static void a_listing_shrinks_to_two_thirds(void **state ATTR_UNUSED)
+static void a_listing_shrinks_to_two_thirds(void **)
 {
 	const struct list_reply reply = { .entries = { entries, ENTRIES } };
 	double encode, compress, decompress, decode;

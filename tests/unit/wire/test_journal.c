@@ -4,18 +4,18 @@
 
 #include "lib/fill.h"
 
-#define GOLDEN_RECORD(number, name, fields)                          \
-	static void name##_is_kept_as_ever(void **state ATTR_UNUSED) \
-	{                                                            \
-		struct journal_record r;                             \
-                                                                     \
-		fill_again();                                        \
-		fill_journal_record(&r, JOURNAL_##name);             \
-		GOLDEN_CHECK(journal_record, #name "_record", &r);   \
+#define GOLDEN_RECORD(number, name, fields)                        \
+	static void name##_is_kept_as_ever(void **)                \
+	{                                                          \
+		struct journal_record r;                           \
+                                                                   \
+		fill_again();                                      \
+		fill_journal_record(&r, JOURNAL_##name);           \
+		GOLDEN_CHECK(journal_record, #name "_record", &r); \
 	}
 JOURNAL_RECORDS(GOLDEN_RECORD)
 
-static void a_record_that_is_not_known_is_refused(void **state ATTR_UNUSED)
+static void a_record_that_is_not_known_is_refused(void **)
 {
 	struct journal_record r;
 	msgpack_zone zone;

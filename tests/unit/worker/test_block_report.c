@@ -24,7 +24,7 @@ void __wrap_store_list_files(struct store *s,
 					enum store_change change),
 			     void *owner);
 
-void __wrap_store_list_files(struct store *s ATTR_UNUSED,
+void __wrap_store_list_files(struct store *,
 			     void (*fn)(void *owner, uint64_t file,
 					enum store_change change),
 			     void *owner)
@@ -81,7 +81,7 @@ static void tell_the_rest(unsigned reports)
 	assert_memory_equal(f.heard, f.there, sizeof(f.there));
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	uint64_t i;
 
@@ -92,13 +92,13 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	block_report_close(&f.news);
 	return 0;
 }
 
-static void changes_during_a_full_list_follow_it(void **state ATTR_UNUSED)
+static void changes_during_a_full_list_follow_it(void **)
 {
 	tell(false, true);
 	change(1, STORE_REMOVED);
@@ -111,7 +111,7 @@ static void changes_during_a_full_list_follow_it(void **state ATTR_UNUSED)
 	tell_the_rest(1);
 }
 
-static void a_lost_report_is_sent_again(void **state ATTR_UNUSED)
+static void a_lost_report_is_sent_again(void **)
 {
 	tell(true, false);
 	tell(false, false);
@@ -127,7 +127,7 @@ static void a_lost_report_is_sent_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.fulls, 2);
 }
 
-static void too_many_changes_cause_a_full_list(void **state ATTR_UNUSED)
+static void too_many_changes_cause_a_full_list(void **)
 {
 	uint64_t i;
 

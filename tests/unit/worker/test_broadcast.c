@@ -66,8 +66,7 @@ static unsigned find_home(void)
 	return a.code ? 1 : 0;
 }
 
-static void the_home_names_the_last_receiver_of_a_range(
-	void **state ATTR_UNUSED)
+static void the_home_names_the_last_receiver_of_a_range(void **)
 {
 	static struct asking a;
 	unsigned home, other;
@@ -93,8 +92,7 @@ static void the_home_names_the_last_receiver_of_a_range(
 	assert_int_equal(numbers()->reads, 1);
 }
 
-static void a_part_is_forwarded_before_the_rest_arrives(
-	void **state ATTR_UNUSED)
+static void a_part_is_forwarded_before_the_rest_arrives(void **)
 {
 	static struct asking a;
 	struct reading r;
@@ -119,7 +117,7 @@ static void a_part_is_forwarded_before_the_rest_arrives(
 	assert_int_equal(r.n, 4 * MIB);
 }
 
-static void a_file_that_both_read_is_fetched_once(void **state ATTR_UNUSED)
+static void a_file_that_both_read_is_fetched_once(void **)
 {
 	struct reading r[2];
 	uint64_t id, at;
@@ -145,7 +143,7 @@ static void a_file_that_both_read_is_fetched_once(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_read_succeeds_without_the_home(void **state ATTR_UNUSED)
+static void a_read_succeeds_without_the_home(void **)
 {
 	struct reading r;
 	uint64_t at;

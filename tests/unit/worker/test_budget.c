@@ -19,7 +19,7 @@ enum { FILES = 20 };
 static struct reading r[2 * FILES];
 static bool only_on_disk;
 
-extern __typeof__(store_try_open_range) __wrap_store_try_open_range,
+extern typeof(store_try_open_range) __wrap_store_try_open_range,
 	__real_store_try_open_range;
 
 ssize_t __wrap_store_try_open_range(struct store *s,
@@ -72,7 +72,7 @@ static void end(unsigned reads, unsigned workers)
 	assert_int_equal(metric_value(METRIC_buffers_used), 0);
 }
 
-static void uncached_ranges_are_discarded_for_fetches(void **state ATTR_UNUSED)
+static void uncached_ranges_are_discarded_for_fetches(void **)
 {
 	begin(4 * MIB, false);
 	read_each_file(0, 1000);
@@ -110,26 +110,26 @@ static void read_side_by_side(size_t len, size_t step, unsigned times,
 	end(FILES, 1);
 }
 
-static void a_range_being_read_is_not_discarded(void **state ATTR_UNUSED)
+static void a_range_being_read_is_not_discarded(void **)
 {
 	begin(4 * MIB, false);
 	read_side_by_side(MIB / 4, MIB / 4, 16, 1000);
 	assert_int_equal(numbers()->reads, FILES);
 }
 
-static void a_range_being_read_is_discarded_eventually(void **state ATTR_UNUSED)
+static void a_range_being_read_is_discarded_eventually(void **)
 {
 	begin(4 * MIB, false);
 	read_side_by_side(100, 0, 1, 2500);
 }
 
-static void a_fully_read_range_is_discarded_at_once(void **state ATTR_UNUSED)
+static void a_fully_read_range_is_discarded_at_once(void **)
 {
 	begin(4 * MIB, false);
 	read_side_by_side(2 * MIB, 2 * MIB, 2, 100);
 }
 
-static void fetches_wait_for_a_slow_disk(void **state ATTR_UNUSED)
+static void fetches_wait_for_a_slow_disk(void **)
 {
 	unsigned id;
 
@@ -143,7 +143,7 @@ static void fetches_wait_for_a_slow_disk(void **state ATTR_UNUSED)
 		assert_int_equal(in_store(id), 4 * MIB);
 }
 
-static void fetches_do_not_wait_for_a_hung_disk(void **state ATTR_UNUSED)
+static void fetches_do_not_wait_for_a_hung_disk(void **)
 {
 	begin(4 * MIB, true);
 	slow_disk_hold();
@@ -154,14 +154,12 @@ static void fetches_do_not_wait_for_a_hung_disk(void **state ATTR_UNUSED)
 	end(FILES, 1);
 }
 
-static void on_loaded(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_loaded(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 }
 
-static void fetches_do_not_wait_for_a_load_on_a_hung_disk(
-	void **state ATTR_UNUSED)
+static void fetches_do_not_wait_for_a_load_on_a_hung_disk(void **)
 {
 	static struct rpc_pending loads[FILES];
 	struct load_request req = { 0 };
@@ -178,7 +176,7 @@ static void fetches_do_not_wait_for_a_load_on_a_hung_disk(
 }
 
 /* Each read has its first page in its own buffer, and waits for the rest. */
-static void reads_that_hang_leave_buffers_to_others(void **state ATTR_UNUSED)
+static void reads_that_hang_leave_buffers_to_others(void **)
 {
 	const uint64_t waits = metric_value(METRIC_read_waits);
 	unsigned id;
@@ -200,7 +198,7 @@ static void reads_that_hang_leave_buffers_to_others(void **state ATTR_UNUSED)
 	end(FILES - 1, 1);
 }
 
-static void a_stalled_client_blocks_no_fetch(void **state ATTR_UNUSED)
+static void a_stalled_client_blocks_no_fetch(void **)
 {
 	begin(4 * MIB, true);
 	fake_ufs_hold(f.ufs, true);
@@ -217,7 +215,7 @@ static void a_stalled_client_blocks_no_fetch(void **state ATTR_UNUSED)
 }
 
 /* All connections use one session, like the extra connections of a client. */
-static void a_stalled_client_cannot_take_all_buffers(void **state ATTR_UNUSED)
+static void a_stalled_client_cannot_take_all_buffers(void **)
 {
 	struct rpc_client *own, *lanes[FILES];
 	struct rpc_identity identity = f.identity;
@@ -252,7 +250,7 @@ static void a_stalled_client_cannot_take_all_buffers(void **state ATTR_UNUSED)
 }
 
 /* Together they take all 16 MiB of read buffers. */
-static void stalled_clients_block_no_long_disk_read(void **state ATTR_UNUSED)
+static void stalled_clients_block_no_long_disk_read(void **)
 {
 	struct rpc_client *own, *clients[FILES];
 	struct rpc_identity identity = f.identity;
@@ -289,7 +287,7 @@ static void stalled_clients_block_no_long_disk_read(void **state ATTR_UNUSED)
 
 /* Each worker is the home worker of some files, and fetches the rest from the
  * other. */
-static void two_workers_do_not_wait_for_each_other(void **state ATTR_UNUSED)
+static void two_workers_do_not_wait_for_each_other(void **)
 {
 	unsigned i;
 

@@ -24,7 +24,7 @@ static struct draft_state state_of(unsigned node, uint64_t draft)
 
 /* ---- writing ---- */
 
-static void the_content_after_each_edit_can_be_read(void **state ATTR_UNUSED)
+static void the_content_after_each_edit_can_be_read(void **)
 {
 	write_unpersisted(0, 1, 3 * WRITE_BYTES + 5, false);
 	node_restart(0);
@@ -38,7 +38,7 @@ static void the_content_after_each_edit_can_be_read(void **state ATTR_UNUSED)
 	assert_int_equal(state_of(0, 1).sealed, 4);
 }
 
-static void edits_are_applied_once_and_without_a_gap(void **state ATTR_UNUSED)
+static void edits_are_applied_once_and_without_a_gap(void **)
 {
 	struct draft_write_request req = { .draft = 1, .first = 2 };
 	struct draft_test_call a[3];
@@ -60,7 +60,7 @@ static void edits_are_applied_once_and_without_a_gap(void **state ATTR_UNUSED)
 	assert_int_equal(state_of(0, 1).sealed, 0);
 }
 
-static void queued_calls_are_written_together(void **state ATTR_UNUSED)
+static void queued_calls_are_written_together(void **)
 {
 	static const struct {
 		uint64_t first, mark; /* The mark is 0 after a gap. */
@@ -91,7 +91,7 @@ static void queued_calls_are_written_together(void **state ATTR_UNUSED)
 	assert_int_equal(state_of(0, 1).sealed, 8);
 }
 
-static void invalid_edits_are_refused(void **state ATTR_UNUSED)
+static void invalid_edits_are_refused(void **)
 {
 	struct edit edit = { EDIT_RESIZE, FILE_BYTES_MAX + 1, 0, { 0 } };
 	struct draft_write_request req = { .draft = 1,
@@ -122,7 +122,7 @@ static void on_edits(struct rpc_pending *p, int code, const void *reply)
 	assert_int_equal(r->edits.at[1].len, 5);
 }
 
-static void edits_are_listed_without_their_bytes(void **state ATTR_UNUSED)
+static void edits_are_listed_without_their_bytes(void **)
 {
 	const struct draft_edits_request req = { .draft = 1, .after = 1 };
 	struct draft_test_call a = { 0 };
@@ -134,7 +134,7 @@ static void edits_are_listed_without_their_bytes(void **state ATTR_UNUSED)
 	assert_int_equal(a.calls, 1);
 }
 
-static void a_draft_is_open_until_it_is_closed_or_silent(void **s ATTR_UNUSED)
+static void a_draft_is_open_until_it_is_closed_or_silent(void **)
 {
 	write_unpersisted(0, 1, 10, false);
 	write_unpersisted(0, 2, 10, false);
@@ -155,7 +155,7 @@ static void a_draft_is_open_until_it_is_closed_or_silent(void **s ATTR_UNUSED)
 
 /* ---- bases and replicas ---- */
 
-static void a_draft_begins_as_a_version_in_the_storage(void **s ATTR_UNUSED)
+static void a_draft_begins_as_a_version_in_the_storage(void **)
 {
 	struct draft_write_request req = {
 		.draft = 9, .base = 1, .base_length = 9 * MIB, .first = 1
@@ -172,7 +172,7 @@ static void a_draft_begins_as_a_version_in_the_storage(void **s ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, 9 * MIB);
 }
 
-static void a_stale_base_leaves_no_draft(void **state ATTR_UNUSED)
+static void a_stale_base_leaves_no_draft(void **)
 {
 	struct draft_write_request req = {
 		.draft = 9, .base = 1, .base_length = 9 * MIB, .first = 1
@@ -192,7 +192,7 @@ static void a_stale_base_leaves_no_draft(void **state ATTR_UNUSED)
 	assert_true(t.used < MIB);
 }
 
-static void a_base_draft_may_be_on_any_worker(void **s ATTR_UNUSED)
+static void a_base_draft_may_be_on_any_worker(void **)
 {
 	struct draft_write_request req = {
 		.draft = 9, .base = 1, .base_length = 5 * MIB, .first = 1
@@ -223,7 +223,7 @@ static int copy(unsigned node, uint64_t draft, uint64_t mark)
 			   sizeof(reply));
 }
 
-static void replicas_at_several_edit_numbers_coexist(void **state ATTR_UNUSED)
+static void replicas_at_several_edit_numbers_coexist(void **)
 {
 	const struct draft_write_request req = { .draft = 1, .first = 11 };
 
@@ -247,7 +247,7 @@ static void replicas_at_several_edit_numbers_coexist(void **state ATTR_UNUSED)
 	assert_false(has_draft(0, 1));
 }
 
-static void holes_are_not_copied(void **state ATTR_UNUSED)
+static void holes_are_not_copied(void **)
 {
 	const uint64_t far = UINT64_C(1) << 40;
 	struct draft_write_request req = { .draft = 1 };
@@ -264,7 +264,7 @@ static void holes_are_not_copied(void **state ATTR_UNUSED)
 
 /* ---- removal ---- */
 
-static void a_persisted_draft_stays_cached(void **state ATTR_UNUSED)
+static void a_persisted_draft_stays_cached(void **)
 {
 	static const uint64_t sizes[] = { 100000, 5 * MIB + 3, 5 * MIB + 3 };
 	struct store_file_state st;
@@ -287,7 +287,7 @@ static void a_persisted_draft_stays_cached(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 0);
 }
 
-static void a_write_through_draft_is_not_cached(void **state ATTR_UNUSED)
+static void a_write_through_draft_is_not_cached(void **)
 {
 	write_unpersisted(0, 1, MIB, false);
 	write_unpersisted(0, 2, MIB, false);
@@ -301,7 +301,7 @@ static void a_write_through_draft_is_not_cached(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1) + in_store(2), 0);
 }
 
-static void a_draft_that_is_held_stays(void **state ATTR_UNUSED)
+static void a_draft_that_is_held_stays(void **)
 {
 	write_unpersisted(0, 1, 10, false);
 	assert_true(drafts_hold(&f.nodes[0].worker->drafts, 1));
@@ -314,7 +314,7 @@ static void a_draft_that_is_held_stays(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1), 10);
 }
 
-static void another_clusters_drafts_are_set_aside(void **state ATTR_UNUSED)
+static void another_clusters_drafts_are_set_aside(void **)
 {
 	write_unpersisted(0, 1, 10, false);
 	f.cluster[15] = 1; /* of another family */

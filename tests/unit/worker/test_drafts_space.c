@@ -26,7 +26,7 @@ static void fill_with_drafts(void)
 	put_file(4, MIB);
 }
 
-static void a_writer_waits_until_persisting_frees_space(void **s ATTR_UNUSED)
+static void a_writer_waits_until_persisting_frees_space(void **)
 {
 	const struct draft_write_request req = { .draft = 4, .first = 1 };
 	struct draft_test_call a;
@@ -42,7 +42,7 @@ static void a_writer_waits_until_persisting_frees_space(void **s ATTR_UNUSED)
 	assert_int_equal(in_store(1), 0);
 }
 
-static void a_call_that_fits_does_not_wait_for_the_next(void **s ATTR_UNUSED)
+static void a_call_that_fits_does_not_wait_for_the_next(void **)
 {
 	struct draft_write_request req = { .draft = 4 };
 	struct draft_test_call a[3];
@@ -66,7 +66,7 @@ static void on_unreachable(void *owner, bool unreachable)
 	*(bool *)owner |= unreachable;
 }
 
-static void writes_that_wait_hold_up_no_other_call(void **state ATTR_UNUSED)
+static void writes_that_wait_hold_up_no_other_call(void **)
 {
 	enum { FEW = 12, MANY = 140 };
 	struct draft_write_request req = { .draft = 4 };
@@ -88,12 +88,12 @@ static void writes_that_wait_hold_up_no_other_call(void **state ATTR_UNUSED)
 	free(a);
 }
 
-static void on_uploaded(struct draft_range_read *read ATTR_UNUSED, int code)
+static void on_uploaded(struct draft_range_read *, int code)
 {
 	assert_int_equal(code, 0);
 }
 
-static void a_writer_is_refused_when_persisting_stalls(void **s ATTR_UNUSED)
+static void a_writer_is_refused_when_persisting_stalls(void **)
 {
 	const struct draft_write_request req = { .draft = 4, .first = 1 };
 	char byte;
@@ -125,7 +125,7 @@ static void a_writer_is_refused_when_persisting_stalls(void **s ATTR_UNUSED)
 	assert_int_equal(a.calls, 1);
 }
 
-static void a_write_that_can_never_fit_fails_at_once(void **state ATTR_UNUSED)
+static void a_write_that_can_never_fit_fails_at_once(void **)
 {
 	const struct draft_write_request req = { .draft = 1, .first = 13 };
 
@@ -136,7 +136,7 @@ static void a_write_that_can_never_fit_fails_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(read_file(1), 6 * MIB);
 }
 
-static void a_base_that_cannot_fit_is_not_read(void **state ATTR_UNUSED)
+static void a_base_that_cannot_fit_is_not_read(void **)
 {
 	const struct draft_write_request req = {
 		.draft = 9, .base = 1, .base_length = 65 * MIB, .first = 1
@@ -154,7 +154,7 @@ static void on_first_edits(struct rpc_pending *p, int code, const void *reply)
 	assert_true(((const struct draft_edits_reply *)reply)->edits.n > 0);
 }
 
-static void a_draft_moves_to_a_larger_directory(void **state ATTR_UNUSED)
+static void a_draft_moves_to_a_larger_directory(void **)
 {
 	struct draft_edits_request req = { .draft = 1 };
 	struct draft_test_call a = { 0 };

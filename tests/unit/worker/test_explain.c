@@ -51,7 +51,7 @@ static struct explained explain(uint64_t id)
 	return call_explain(id, false);
 }
 
-static void explain_reports_hits_and_misses(void **state ATTR_UNUSED)
+static void explain_reports_hits_and_misses(void **)
 {
 	struct explained e;
 
@@ -77,7 +77,7 @@ static void explain_reports_hits_and_misses(void **state ATTR_UNUSED)
 	assert_int_equal(e.blocks[0], 100 * KIB);
 }
 
-static void an_empty_file_is_always_cached(void **state ATTR_UNUSED)
+static void an_empty_file_is_always_cached(void **)
 {
 	const struct load_request req = { .id = 1 };
 	struct load_reply reply;
@@ -90,7 +90,7 @@ static void an_empty_file_is_always_cached(void **state ATTR_UNUSED)
 	assert_string_equal(explain(1).last_open, "hit");
 }
 
-static void explain_reports_eviction(void **state ATTR_UNUSED)
+static void explain_reports_eviction(void **)
 {
 	uint64_t id;
 
@@ -103,7 +103,7 @@ static void explain_reports_eviction(void **state ATTR_UNUSED)
 	assert_string_equal(explain(1).last_open, "miss: evicted to make room");
 }
 
-static void explain_reports_refused_admission(void **state ATTR_UNUSED)
+static void explain_reports_refused_admission(void **)
 {
 	uint64_t id;
 
@@ -120,7 +120,7 @@ static void explain_reports_refused_admission(void **state ATTR_UNUSED)
 	assert_string_equal(explain(1).last_open, "hit");
 }
 
-static void explain_reports_cached_bytes_per_block(void **state ATTR_UNUSED)
+static void explain_reports_cached_bytes_per_block(void **)
 {
 	struct explained e;
 
@@ -134,8 +134,7 @@ static void explain_reports_cached_bytes_per_block(void **state ATTR_UNUSED)
 	assert_int_equal(e.blocks[2], 128 * KIB);
 }
 
-static void on_report(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply)
+static void on_report(struct rpc_pending *, int code, const void *reply)
 {
 	const struct worker_report_reply *r = reply;
 	bool found = false;
@@ -153,7 +152,7 @@ static void on_report(struct rpc_pending *p ATTR_UNUSED, int code,
 	assert_int_equal(r->warnings.n, 0);
 }
 
-static void a_report_has_numbers(void **state ATTR_UNUSED)
+static void a_report_has_numbers(void **)
 {
 	const struct worker_report_request req = { .all = true };
 	struct rpc_pending pending = { 0 };
@@ -185,7 +184,7 @@ static void damage(uint64_t id, off_t offset)
 	globfree(&found);
 }
 
-static void explain_verifies_cached_data_on_request(void **state ATTR_UNUSED)
+static void explain_verifies_cached_data_on_request(void **)
 {
 	struct explained e;
 
@@ -205,7 +204,7 @@ static void explain_verifies_cached_data_on_request(void **state ATTR_UNUSED)
 	assert_false(call_explain(9, true).reply.complete); /* not there */
 }
 
-static void many_files_can_be_verified_concurrently(void **state ATTR_UNUSED)
+static void many_files_can_be_verified_concurrently(void **)
 {
 	const uint64_t n = 40;
 	struct explained e[40];
@@ -232,8 +231,7 @@ static void many_files_can_be_verified_concurrently(void **state ATTR_UNUSED)
 
 static char busy_text[200];
 
-static void on_busiest(struct rpc_pending *p ATTR_UNUSED, int code,
-		       const void *reply)
+static void on_busiest(struct rpc_pending *, int code, const void *reply)
 {
 	const struct busiest_reply *r = reply;
 	size_t i, n;
@@ -258,7 +256,7 @@ static const char *busiest(uint64_t last_ms, uint32_t limit)
 	return busy_text;
 }
 
-static void busiest_lists_the_most_opened_files(void **state ATTR_UNUSED)
+static void busiest_lists_the_most_opened_files(void **)
 {
 	const uint64_t two = 2;
 	const struct release_request again = { .opened = { &two, 1 } };
@@ -286,7 +284,7 @@ static void busiest_lists_the_most_opened_files(void **state ATTR_UNUSED)
 	assert_string_equal(busiest(0, 0), "0:");
 }
 
-static void only_the_last_opens_are_counted(void **state ATTR_UNUSED)
+static void only_the_last_opens_are_counted(void **)
 {
 	int i;
 

@@ -10,14 +10,14 @@ enum { MAX = 100, MANY = 20, SLOW = 1, QUICK = 2, OTHER = 3 };
 static struct shares s;
 static struct share_wait of[4][MANY];
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(of, 0, sizeof(of));
 	shares_open(&s, MAX);
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	assert_int_equal(s.bytes, 0);
 	assert_int_equal(s.by_party.used, 0);
@@ -49,7 +49,7 @@ static void end(uint32_t mount, unsigned from, unsigned to)
 		shares_done(&s, &of[mount][from++]);
 }
 
-static void one_mount_has_half(void **state ATTR_UNUSED)
+static void one_mount_has_half(void **)
 {
 	unsigned n[4];
 
@@ -64,7 +64,7 @@ static void one_mount_has_half(void **state ATTR_UNUSED)
 	end(SLOW, 1, 6);
 }
 
-static void there_is_always_something_for_another(void **state ATTR_UNUSED)
+static void there_is_always_something_for_another(void **)
 {
 	unsigned n[4];
 
@@ -83,7 +83,7 @@ static void there_is_always_something_for_another(void **state ATTR_UNUSED)
 	end(QUICK, 0, n[QUICK]);
 }
 
-static void mounts_take_turns(void **state ATTR_UNUSED)
+static void mounts_take_turns(void **)
 {
 	want(SLOW, 3, 10);
 	want(QUICK, 3, 10);
@@ -97,7 +97,7 @@ static void mounts_take_turns(void **state ATTR_UNUSED)
 	end(QUICK, 0, 2);
 }
 
-static void what_is_too_large_goes_alone(void **state ATTR_UNUSED)
+static void what_is_too_large_goes_alone(void **)
 {
 	want(SLOW, 1, 10);
 	want(QUICK, 1, MAX + 1);
@@ -112,7 +112,7 @@ static void what_is_too_large_goes_alone(void **state ATTR_UNUSED)
 	end(SLOW, 0, 1);
 }
 
-static void background_work_is_overtaken_up_to_a_limit(void **state ATTR_UNUSED)
+static void background_work_is_overtaken_up_to_a_limit(void **)
 {
 	struct share_wait load = { .background = true }, *w;
 	struct share_wait readers[2 * BACKGROUND_OVERTAKEN_MAX] = { 0 };

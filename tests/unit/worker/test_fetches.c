@@ -6,7 +6,7 @@
 
 #include "slow_disk.h"
 
-static void a_disk_that_is_slow_holds_so_much_memory(void **state ATTR_UNUSED)
+static void a_disk_that_is_slow_holds_so_much_memory(void **)
 {
 	const struct load_request req = { .id = 1 };
 	const uint64_t size = 60 * MIB;
@@ -41,7 +41,7 @@ static void a_disk_that_is_slow_holds_so_much_memory(void **state ATTR_UNUSED)
 		assert_int_equal(read_some(1, at, 4 * MIB), 4 * MIB);
 }
 
-static void however_many_ask_one_fetch(void **state ATTR_UNUSED)
+static void however_many_ask_one_fetch(void **)
 {
 	struct reading r[20];
 	unsigned i;
@@ -65,7 +65,7 @@ static void however_many_ask_one_fetch(void **state ATTR_UNUSED)
 	assert_int_equal(f.mounts_asked, 1);
 }
 
-static void a_reader_that_goes_does_not_stop_the_fetch(void **state ATTR_UNUSED)
+static void a_reader_that_goes_does_not_stop_the_fetch(void **)
 {
 	struct reading a, b;
 
@@ -87,7 +87,7 @@ static void a_reader_that_goes_does_not_stop_the_fetch(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 1);
 }
 
-static void fetches_are_bounded(void **state ATTR_UNUSED)
+static void fetches_are_bounded(void **)
 {
 	struct reading r[40];
 	unsigned i;
@@ -108,7 +108,7 @@ static void fetches_are_bounded(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->overlaps, 0);
 }
 
-static void memory_of_readers_is_bounded(void **state ATTR_UNUSED)
+static void memory_of_readers_is_bounded(void **)
 {
 	struct reading r[50];
 	unsigned i;

@@ -32,8 +32,7 @@ static bool describe(uint64_t id, struct file_info *out)
 	return true;
 }
 
-static void serve_data_set(void *role ATTR_UNUSED, struct rpc_call *call,
-			   const void *request)
+static void serve_data_set(void *, struct rpc_call *call, const void *request)
 {
 	static struct file_info others[FILE_OTHERS_MAX];
 	const struct file_request *req = request;
@@ -78,8 +77,7 @@ static void start(unsigned workers, uint64_t files)
 	free(all);
 }
 
-static void on_open(struct rpc_pending *p ATTR_UNUSED, int code,
-		    const void *reply)
+static void on_open(struct rpc_pending *, int code, const void *reply)
 {
 	if (code)
 		assert_int_equal(code, -ESTALE);
@@ -125,7 +123,7 @@ static void read_own(size_t from, size_t to)
 	}
 }
 
-static void one_worker_asks_per_range(void **state ATTR_UNUSED)
+static void one_worker_asks_per_range(void **)
 {
 	start(1, 4096);
 	open_shuffled(2);
@@ -134,7 +132,7 @@ static void one_worker_asks_per_range(void **state ATTR_UNUSED)
 	assert_in_range(d.calls, 1, d.n_own / 400);
 }
 
-static void one_of_1000_workers_asks_for_its_own_files(void **state ATTR_UNUSED)
+static void one_of_1000_workers_asks_for_its_own_files(void **)
 {
 	start(1000, 1 << 20);
 	open_shuffled(d.n_own);
@@ -143,7 +141,7 @@ static void one_of_1000_workers_asks_for_its_own_files(void **state ATTR_UNUSED)
 	assert_in_range(d.described, d.n_own, d.n_own + d.calls);
 }
 
-static void a_new_set_of_workers_causes_no_calls(void **state ATTR_UNUSED)
+static void a_new_set_of_workers_causes_no_calls(void **)
 {
 	start(3, 300);
 	open_shuffled(d.n_own);
@@ -153,7 +151,7 @@ static void a_new_set_of_workers_causes_no_calls(void **state ATTR_UNUSED)
 	assert_int_equal(d.calls, 0);
 }
 
-static void a_new_policy_is_fetched_per_range(void **state ATTR_UNUSED)
+static void a_new_policy_is_fetched_per_range(void **)
 {
 	struct heed_reply reply;
 
@@ -173,7 +171,7 @@ static void a_new_policy_is_fetched_per_range(void **state ATTR_UNUSED)
 			0);
 }
 
-static void an_outdated_location_is_corrected(void **state ATTR_UNUSED)
+static void an_outdated_location_is_corrected(void **)
 {
 	start(1, 300);
 	open_shuffled(4);
@@ -183,14 +181,13 @@ static void an_outdated_location_is_corrected(void **state ATTR_UNUSED)
 	read_own(10, 12);
 }
 
-static void serve_no_leader(void *role ATTR_UNUSED, struct rpc_call *call,
-			    const void *request ATTR_UNUSED)
+static void serve_no_leader(void *, struct rpc_call *call, const void *)
 {
 	rpc_fail(call, -ESHUTDOWN, "the master is stopping");
 }
 
 /* Its reader retries on ESHUTDOWN, but ESTALE would reach the program. */
-static void a_moved_file_waits_for_a_master(void **state ATTR_UNUSED)
+static void a_moved_file_waits_for_a_master(void **)
 {
 	struct reading r;
 
@@ -222,14 +219,14 @@ static void open_scattered(void)
 	assert_int_equal(d.stale, 1);
 }
 
-static void concurrent_lookups_share_a_call(void **state ATTR_UNUSED)
+static void concurrent_lookups_share_a_call(void **)
 {
 	start(1, 0);
 	open_scattered();
 	assert_in_range(d.calls, 1, 5);
 }
 
-static void an_omitted_file_gets_its_own_call(void **state ATTR_UNUSED)
+static void an_omitted_file_gets_its_own_call(void **)
 {
 	start(1, 0);
 	d.omits_others = true;
@@ -237,7 +234,7 @@ static void an_omitted_file_gets_its_own_call(void **state ATTR_UNUSED)
 	assert_int_equal(d.calls, 100);
 }
 
-static void a_worker_stops_during_a_scan(void **state ATTR_UNUSED)
+static void a_worker_stops_during_a_scan(void **)
 {
 	start(1000, 10000);
 	open_shuffled(3);

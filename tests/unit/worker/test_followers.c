@@ -22,8 +22,7 @@ static struct {
 	struct rpc_call *call; /* whose reply is delayed */
 } follower;
 
-static void serve_holds(void *role ATTR_UNUSED, struct rpc_call *call,
-			const void *request)
+static void serve_holds(void *, struct rpc_call *call, const void *request)
 {
 	const struct holds_request *req = request;
 	const bool follows = req->full || (req->life == follower.life &&
@@ -113,7 +112,7 @@ static int teardown_with_follower(void **state)
 	cmocka_unit_test_setup_teardown(name, setup_with_follower, \
 					teardown_with_follower)
 
-static void a_full_list_is_followed_by_changes_only(void **state ATTR_UNUSED)
+static void a_full_list_is_followed_by_changes_only(void **)
 {
 	run(2000);
 	assert_int_equal(follower.fulls, 1);
@@ -130,7 +129,7 @@ static void a_full_list_is_followed_by_changes_only(void **state ATTR_UNUSED)
 }
 
 /* They let the follower notice that it has missed a report. */
-static void empty_reports_are_sent_periodically(void **state ATTR_UNUSED)
+static void empty_reports_are_sent_periodically(void **)
 {
 	unsigned before;
 
@@ -145,7 +144,7 @@ static void empty_reports_are_sent_periodically(void **state ATTR_UNUSED)
 	assert_int_equal(follower.complete[1], 2);
 }
 
-static void a_returning_follower_gets_the_difference(void **state ATTR_UNUSED)
+static void a_returning_follower_gets_the_difference(void **)
 {
 	run(2000);
 	follower_end();
@@ -160,7 +159,7 @@ static void a_returning_follower_gets_the_difference(void **state ATTR_UNUSED)
 }
 
 /* Otherwise a list of millions of files would be built every three seconds. */
-static void an_unreachable_follower_gets_no_full_list(void **state ATTR_UNUSED)
+static void an_unreachable_follower_gets_no_full_list(void **)
 {
 	read_file(1);
 	node_stop(0);
@@ -178,8 +177,7 @@ static void an_unreachable_follower_gets_no_full_list(void **state ATTR_UNUSED)
 
 /* While the leader is unreachable, the worker keeps the state of its reports to
  * the followers, because the masters rarely change. */
-static void a_search_for_the_leader_keeps_the_followers(
-	void **state ATTR_UNUSED)
+static void a_search_for_the_leader_keeps_the_followers(void **)
 {
 	run(2000);
 	follower_end();
@@ -196,7 +194,7 @@ static void a_search_for_the_leader_keeps_the_followers(
 
 /* When the follower's reply to a report arrives, the leader no longer has the
  * worker registered. */
-static void no_report_is_sent_before_registration(void **state ATTR_UNUSED)
+static void no_report_is_sent_before_registration(void **)
 {
 	const struct sim_net_faults slow = { .min_ms = 20, .max_ms = 20 };
 	const struct holds_reply reply = { 0 };

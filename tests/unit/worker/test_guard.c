@@ -38,7 +38,7 @@ static struct draft_write_request first_write(const struct principal *p,
 					     .tickets = { tickets, 1 } };
 }
 
-static void a_ticket_is_for_one_file_and_right(void **state ATTR_UNUSED)
+static void a_ticket_is_for_one_file_and_right(void **)
 {
 	put_file(1, SIZE);
 	assert_int_equal(read_with(1, ticket_for(&alice, TICKET_READ, 1)), 0);
@@ -49,7 +49,7 @@ static void a_ticket_is_for_one_file_and_right(void **state ATTR_UNUSED)
 			 ERR_NO_TICKET);
 }
 
-static void a_ticket_is_for_one_principal(void **state ATTR_UNUSED)
+static void a_ticket_is_for_one_principal(void **)
 {
 	const uint64_t ticket = ticket_for(&alice, TICKET_READ, 1);
 	struct principal others[10], renewed = alice;
@@ -80,7 +80,7 @@ static void a_ticket_is_for_one_principal(void **state ATTR_UNUSED)
 	assert_int_not_equal(ticket_for(&alice, TICKET_READ, 1), ticket);
 }
 
-static void without_a_ticket_nothing_is_shown(void **state ATTR_UNUSED)
+static void without_a_ticket_nothing_is_shown(void **)
 {
 	struct fetch_ahead_reply ahead;
 	struct explain_reply explained;
@@ -105,7 +105,7 @@ static void without_a_ticket_nothing_is_shown(void **state ATTR_UNUSED)
 	assert_int_equal(f.files_asked, 0);
 }
 
-static void an_empty_request_does_nothing(void **state ATTR_UNUSED)
+static void an_empty_request_does_nothing(void **)
 {
 	static const uint64_t request[256];
 	uint64_t reply[256];
@@ -126,7 +126,7 @@ static void an_empty_request_does_nothing(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_client_cannot_act_as_a_worker(void **state ATTR_UNUSED)
+static void a_client_cannot_act_as_a_worker(void **)
 {
 	const uint64_t ticket = ticket_for(&alice, TICKET_READ, 1);
 	const struct read_request chain = { .id = 1,
@@ -153,7 +153,7 @@ static void a_client_cannot_act_as_a_worker(void **state ATTR_UNUSED)
 	assert_int_equal(read_with(1, ticket), -EACCES);
 }
 
-static void a_worker_without_keys_accepts_none(void **state ATTR_UNUSED)
+static void a_worker_without_keys_accepts_none(void **)
 {
 	const uint64_t ticket = ticket_for(&alice, TICKET_READ, 1);
 
@@ -162,7 +162,7 @@ static void a_worker_without_keys_accepts_none(void **state ATTR_UNUSED)
 	assert_int_equal(read_with(1, 0), -ESHUTDOWN);
 }
 
-static void a_ticket_ends_with_its_key(void **state ATTR_UNUSED)
+static void a_ticket_ends_with_its_key(void **)
 {
 	const uint64_t old = ticket_for(&alice, TICKET_READ, 1);
 
@@ -174,7 +174,7 @@ static void a_ticket_ends_with_its_key(void **state ATTR_UNUSED)
 	assert_int_equal(read_with(1, ticket_for(&alice, TICKET_READ, 1)), 0);
 }
 
-static void reports_skip_foreign_files(void **state ATTR_UNUSED)
+static void reports_skip_foreign_files(void **)
 {
 	const uint64_t own = ticket_for(&alice, TICKET_READ, 2);
 	const struct release_request release = { .opened = SHOWS(4),
@@ -196,7 +196,7 @@ static void reports_skip_foreign_files(void **state ATTR_UNUSED)
 		assert_int_equal(fetcher->in_use.opens[i].file, 0);
 }
 
-static void a_report_of_use_needs_a_ticket(void **state ATTR_UNUSED)
+static void a_report_of_use_needs_a_ticket(void **)
 {
 	const uint64_t own = ticket_for(&alice, TICKET_READ, 2);
 	const struct loads *loads = &f.nodes[0].worker->loads;
@@ -211,7 +211,7 @@ static void a_report_of_use_needs_a_ticket(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_huge_report_is_refused(void **state ATTR_UNUSED)
+static void a_huge_report_is_refused(void **)
 {
 	static const uint64_t ids[500000];
 	const struct release_request req = { .in_use = { ids,
@@ -222,7 +222,7 @@ static void a_huge_report_is_refused(void **state ATTR_UNUSED)
 }
 
 /* Opening /proc/self/fd/N again checks the file's mode. */
-static void a_grant_is_read_only(void **state ATTR_UNUSED)
+static void a_grant_is_read_only(void **)
 {
 	const struct open_request req = {
 		.id = 1,
@@ -246,7 +246,7 @@ static void a_grant_is_read_only(void **state ATTR_UNUSED)
 	close(a.pending.fd);
 }
 
-static void a_draft_needs_tickets(void **state ATTR_UNUSED)
+static void a_draft_needs_tickets(void **)
 {
 	struct draft_write_request req = first_write(&alice, DRAFT, 1);
 	const uint64_t may_write = req.tickets.at[0];
@@ -266,7 +266,7 @@ static void a_draft_needs_tickets(void **state ATTR_UNUSED)
 	assert_int_equal(read_draft(0, DRAFT, 1, 1, 0, SIZE), SIZE);
 }
 
-static void a_draft_is_only_for_its_writer(void **state ATTR_UNUSED)
+static void a_draft_is_only_for_its_writer(void **)
 {
 	const struct draft_copy_request copy = {
 		.ino = 1,
@@ -303,7 +303,7 @@ static void a_draft_is_only_for_its_writer(void **state ATTR_UNUSED)
 }
 
 /* The worker would call each of them in turn, even after a cancellation. */
-static void a_copy_names_few_sources(void **state ATTR_UNUSED)
+static void a_copy_names_few_sources(void **)
 {
 	static const uint32_t workers[DURABLE_MAX + 1];
 	const struct draft_copy_request copy = {
@@ -316,7 +316,7 @@ static void a_copy_names_few_sources(void **state ATTR_UNUSED)
 	assert_int_equal(CALL(draft_copy, &copy, &copied), -EINVAL);
 }
 
-static void a_draft_keeps_its_file_after_a_restart(void **state ATTR_UNUSED)
+static void a_draft_keeps_its_file_after_a_restart(void **)
 {
 	struct draft_write_request req = first_write(&alice, DRAFT, 1);
 
@@ -333,7 +333,7 @@ static void a_draft_keeps_its_file_after_a_restart(void **state ATTR_UNUSED)
 	assert_int_equal(read_draft(0, DRAFT, 2, 1, 0, SIZE), 2 * KIB);
 }
 
-static void the_master_names_the_base_draft(void **state ATTR_UNUSED)
+static void the_master_names_the_base_draft(void **)
 {
 	struct draft_write_request req = first_write(&alice, DRAFT, 1);
 	const uint64_t may_write = req.tickets.at[0];
@@ -359,7 +359,7 @@ static void the_master_names_the_base_draft(void **state ATTR_UNUSED)
 }
 
 /* An administrator's errors can reach others too, as the reason for a stall. */
-static void an_error_names_no_path_or_draft(void **state ATTR_UNUSED)
+static void an_error_names_no_path_or_draft(void **)
 {
 	const struct read_request req = {
 		.id = 1,

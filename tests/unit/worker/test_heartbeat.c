@@ -5,7 +5,7 @@
 
 #include "worker/state.h"
 
-static void a_worker_registers_and_tells_all(void **state ATTR_UNUSED)
+static void a_worker_registers_and_tells_all(void **)
 {
 	assert_int_equal(f.registered, 1);
 	assert_int_equal(f.fulls, 1);
@@ -15,7 +15,7 @@ static void a_worker_registers_and_tells_all(void **state ATTR_UNUSED)
 	assert_int_equal(f.fulls, 1);
 }
 
-static void a_handover_is_announced_at_once(void **state ATTR_UNUSED)
+static void a_handover_is_announced_at_once(void **)
 {
 	struct heartbeat *hb = &f.nodes[0].worker->heartbeat;
 
@@ -28,7 +28,7 @@ static void a_handover_is_announced_at_once(void **state ATTR_UNUSED)
 	assert_true(heartbeat_handover_is_announced(hb));
 }
 
-static void what_changes_is_told_once(void **state ATTR_UNUSED)
+static void what_changes_is_told_once(void **)
 {
 	put_file(1, 100 * KIB);
 	put_file(2, 50 * MIB);
@@ -46,7 +46,7 @@ static void what_changes_is_told_once(void **state ATTR_UNUSED)
 }
 
 /* While a report is on its way, its answer too. */
-static void what_comes_during_a_report_is_told_soon(void **state ATTR_UNUSED)
+static void what_comes_during_a_report_is_told_soon(void **)
 {
 	const struct sim_net_faults slow = { .min_ms = 20, .max_ms = 20 };
 	struct reading r;
@@ -67,7 +67,7 @@ static void what_comes_during_a_report_is_told_soon(void **state ATTR_UNUSED)
 }
 
 /* In one report, in which there is no order. */
-static void what_went_and_came_again_is_there(void **state ATTR_UNUSED)
+static void what_went_and_came_again_is_there(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);
@@ -84,7 +84,7 @@ static void what_went_and_came_again_is_there(void **state ATTR_UNUSED)
 	assert_int_equal(f.removed[1], 0);
 }
 
-static void all_is_told_when_asked(void **state ATTR_UNUSED)
+static void all_is_told_when_asked(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);
@@ -96,7 +96,7 @@ static void all_is_told_when_asked(void **state ATTR_UNUSED)
 	assert_int_equal(f.registered, 1);
 }
 
-static void a_master_that_forgot_us_is_registered_with(void **state ATTR_UNUSED)
+static void a_master_that_forgot_us_is_registered_with(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);
@@ -108,8 +108,7 @@ static void a_master_that_forgot_us_is_registered_with(void **state ATTR_UNUSED)
 	assert_int_equal(f.complete[1], 2);
 }
 
-static void a_master_that_took_us_for_lost_is_told_the_difference(
-	void **state ATTR_UNUSED)
+static void a_master_that_took_us_for_lost_is_told_the_difference(void **)
 {
 	put_file(1, 100 * KIB);
 	put_file(2, 100 * KIB);
@@ -125,8 +124,7 @@ static void a_master_that_took_us_for_lost_is_told_the_difference(
 	assert_int_equal(f.complete[2], 1);
 }
 
-static void a_master_that_was_away_is_told_the_difference(
-	void **state ATTR_UNUSED)
+static void a_master_that_was_away_is_told_the_difference(void **)
 {
 	put_file(1, 100 * KIB);
 	put_file(2, 100 * KIB);
@@ -145,8 +143,7 @@ static void a_master_that_was_away_is_told_the_difference(
 }
 
 /* It is not the next heartbeat that finds it. */
-static void a_master_that_begins_to_lead_hears_of_us_at_once(
-	void **state ATTR_UNUSED)
+static void a_master_that_begins_to_lead_hears_of_us_at_once(void **)
 {
 	run(1500);
 	master_end();
@@ -158,7 +155,7 @@ static void a_master_that_begins_to_lead_hears_of_us_at_once(
 	assert_int_equal(f.registered, 1);
 }
 
-static void an_address_that_is_taken_is_an_error(void **state ATTR_UNUSED)
+static void an_address_that_is_taken_is_an_error(void **)
 {
 	static const char *const masters[] = { "master:1", NULL };
 	struct node *n = &f.nodes[0];
@@ -179,7 +176,7 @@ static void an_address_that_is_taken_is_an_error(void **state ATTR_UNUSED)
 	assert_int_equal(worker_start(&second, &o, &err), -EADDRINUSE);
 }
 
-static void a_restart_finds_the_same_files(void **state ATTR_UNUSED)
+static void a_restart_finds_the_same_files(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);
@@ -192,7 +189,7 @@ static void a_restart_finds_the_same_files(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.ufs)->reads, 1);
 }
 
-static void the_cache_of_another_cluster_is_emptied(void **state ATTR_UNUSED)
+static void the_cache_of_another_cluster_is_emptied(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);
@@ -205,8 +202,7 @@ static void the_cache_of_another_cluster_is_emptied(void **state ATTR_UNUSED)
 	assert_int_equal(f.removed[1], 0);
 }
 
-static void a_master_of_another_cluster_means_other_files(
-	void **state ATTR_UNUSED)
+static void a_master_of_another_cluster_means_other_files(void **)
 {
 	put_file(1, 100 * KIB);
 	open_file(1); /* now it is known, and not cached */
@@ -224,7 +220,7 @@ static void a_master_of_another_cluster_means_other_files(
 }
 
 /* It counts from the beginning. */
-static void the_workers_of_another_cluster_are_learned(void **state ATTR_UNUSED)
+static void the_workers_of_another_cluster_are_learned(void **)
 {
 	const struct known_set_request req = { 0 };
 	struct known_set_reply known;
@@ -243,7 +239,7 @@ static void the_workers_of_another_cluster_are_learned(void **state ATTR_UNUSED)
 	assert_int_equal(read_file(1), 100 * KIB);
 }
 
-static void mounts_that_changed_are_asked_for_once(void **state ATTR_UNUSED)
+static void mounts_that_changed_are_asked_for_once(void **)
 {
 	f.mount_changes = 1;
 	run(3000);
@@ -263,7 +259,7 @@ static void mounts_that_changed_are_asked_for_once(void **state ATTR_UNUSED)
 
 static bool stopped, all_stopped;
 
-static void on_stopped(void *owner ATTR_UNUSED, bool all)
+static void on_stopped(void *, bool all)
 {
 	assert_false(stopped);
 	stopped = true;
@@ -283,7 +279,7 @@ static void stop_and_free(void)
 	n->worker = NULL;
 }
 
-static void a_stop_lets_calls_end(void **state ATTR_UNUSED)
+static void a_stop_lets_calls_end(void **)
 {
 	struct reading r;
 
@@ -303,7 +299,7 @@ static void a_stop_lets_calls_end(void **state ATTR_UNUSED)
 	stop_and_free();
 }
 
-static void a_stop_does_not_wait_for_ever(void **state ATTR_UNUSED)
+static void a_stop_does_not_wait_for_ever(void **)
 {
 	struct reading r;
 
@@ -321,7 +317,7 @@ static void a_stop_does_not_wait_for_ever(void **state ATTR_UNUSED)
 }
 
 /* More than may be read at once: the rest would be begun when those end. */
-static void a_stop_begins_no_fetch_that_hangs(void **state ATTR_UNUSED)
+static void a_stop_begins_no_fetch_that_hangs(void **)
 {
 	struct reading r[40];
 	unsigned i;
@@ -342,7 +338,7 @@ static void a_stop_begins_no_fetch_that_hangs(void **state ATTR_UNUSED)
 	fake_ufs_hold(f.ufs, false);
 }
 
-static void a_stop_does_not_wait_for_who_takes_nothing(void **state ATTR_UNUSED)
+static void a_stop_does_not_wait_for_who_takes_nothing(void **)
 {
 	struct node *n = &f.nodes[0];
 	struct reading r;
@@ -369,19 +365,17 @@ static struct {
 	struct ufs_req *req;
 } hung;
 
-static void hung_close(struct ufs *u ATTR_UNUSED)
+static void hung_close(struct ufs *)
 {
 }
 
-static void hung_read(struct ufs *u ATTR_UNUSED, struct ufs_req *req,
-		      ufs_done_fn done)
+static void hung_read(struct ufs *, struct ufs_req *req, ufs_done_fn done)
 {
 	req->done = done;
 	hung.req = req;
 }
 
-static void hung_cancel(struct ufs *u ATTR_UNUSED,
-			struct ufs_req *req ATTR_UNUSED)
+static void hung_cancel(struct ufs *, struct ufs_req *)
 {
 }
 
@@ -392,15 +386,15 @@ static const struct ufs_ops hung_ops = {
 	.cancel = hung_cancel,
 };
 
-static int hung_open(struct ufs **out, const struct ufs_env *env ATTR_UNUSED,
-		     const char *uri ATTR_UNUSED, struct err *err ATTR_UNUSED)
+static int hung_open(struct ufs **out, const struct ufs_env *, const char *,
+		     struct err *)
 {
 	hung.ufs.ops = &hung_ops;
 	*out = &hung.ufs;
 	return 0;
 }
 
-static void a_stop_leaves_what_cannot_be_cancelled(void **state ATTR_UNUSED)
+static void a_stop_leaves_what_cannot_be_cancelled(void **)
 {
 	struct node *n = &f.nodes[0];
 	struct reading r;
@@ -428,7 +422,7 @@ static void a_stop_leaves_what_cannot_be_cancelled(void **state ATTR_UNUSED)
 	n->worker = NULL;
 }
 
-static void a_stop_with_the_master_away(void **state ATTR_UNUSED)
+static void a_stop_with_the_master_away(void **)
 {
 	struct reading r;
 

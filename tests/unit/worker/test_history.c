@@ -18,14 +18,14 @@ static uint64_t wall_ms(void)
 static struct worker_env env = { .wall_ms = wall_ms };
 static struct fetcher fetcher;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	fetcher = (struct fetcher){ .env = &env, .loop = sim_new() };
 	now = 1000;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	history_close(&fetcher.history);
 	sim_free(fetcher.loop);
@@ -45,7 +45,7 @@ static void assert_last_open(uint64_t file, const char *wanted)
 	assert_string_equal(said, wanted);
 }
 
-static void the_last_open_is_remembered(void **state ATTR_UNUSED)
+static void the_last_open_is_remembered(void **)
 {
 	assert_null(get(5));
 	assert_last_open(5, "");
@@ -59,7 +59,7 @@ static void the_last_open_is_remembered(void **state ATTR_UNUSED)
 	assert_int_equal(get(5)->open_ms, 2000);
 }
 
-static void a_miss_has_its_reason(void **state ATTR_UNUSED)
+static void a_miss_has_its_reason(void **)
 {
 	history_note(&fetcher, 1, OUTCOME_NOT_ADMITTED);
 	history_note_open(&fetcher, 1, false, false);
@@ -72,8 +72,7 @@ static void a_miss_has_its_reason(void **state ATTR_UNUSED)
 	assert_last_open(3, "miss: not complete");
 }
 
-static void what_became_of_it_later_does_not_change_the_last_open(
-	void **state ATTR_UNUSED)
+static void what_became_of_it_later_does_not_change_the_last_open(void **)
 {
 	char now_says[HISTORY_TEXT];
 
@@ -96,8 +95,7 @@ static struct file make_file(uint64_t id, char *path)
 
 #define ID(n, slot) ((uint64_t)(n) << 32 | (slot))
 
-static void a_version_is_told_from_another_file_in_its_slot(
-	void **state ATTR_UNUSED)
+static void a_version_is_told_from_another_file_in_its_slot(void **)
 {
 	struct file first = make_file(ID(1, 7), (char[]){ "a/b" });
 	struct file second = make_file(ID(2, 7), (char[]){ "a/b" });
@@ -119,7 +117,7 @@ static void a_version_is_told_from_another_file_in_its_slot(
 	map_close(&fetcher.files.by_id);
 }
 
-static void a_fetch_that_failed_says_how(void **state ATTR_UNUSED)
+static void a_fetch_that_failed_says_how(void **)
 {
 	struct file f = make_file(9, (char[]){ "x" });
 
@@ -128,7 +126,7 @@ static void a_fetch_that_failed_says_how(void **state ATTR_UNUSED)
 	assert_last_open(9, "miss: its fetch failed: Permission denied");
 }
 
-static void as_many_as_promised(void **state ATTR_UNUSED)
+static void as_many_as_promised(void **)
 {
 	uint64_t i;
 
@@ -149,7 +147,7 @@ static void assert_state(uint64_t file, bool partly, const char *wanted)
 	assert_string_equal(said, wanted);
 }
 
-static void an_old_outcome_is_right_or_unknown(void **state ATTR_UNUSED)
+static void an_old_outcome_is_right_or_unknown(void **)
 {
 	const uint64_t n = UINT64_C(3) * HISTORY_MAX;
 	char said[HISTORY_TEXT];
@@ -170,7 +168,7 @@ static void an_old_outcome_is_right_or_unknown(void **state ATTR_UNUSED)
 	assert_in_range(unknown, 1, n / 10);
 }
 
-static void the_reason_agrees_with_the_cached_bytes(void **state ATTR_UNUSED)
+static void the_reason_agrees_with_the_cached_bytes(void **)
 {
 	assert_state(1, true, "not complete"); /* after a restart */
 	history_note(&fetcher, 1,

@@ -9,7 +9,7 @@
 #include "runtime/report/metrics.h"
 #include "worker/state.h"
 
-static void a_file_is_loaded_whole(void **state ATTR_UNUSED)
+static void a_file_is_loaded_whole(void **)
 {
 	const struct load_request req = { .id = 1 };
 	struct load_reply reply;
@@ -46,7 +46,7 @@ static unsigned asks_of_load(uint64_t id, uint64_t told_id, uint64_t epoch)
 	return f.files_asked - before;
 }
 
-static void a_load_with_the_info_asks_no_master(void **state ATTR_UNUSED)
+static void a_load_with_the_info_asks_no_master(void **)
 {
 	assert_int_equal(asks_of_load(1, 1, f.epoch), 0);
 	assert_int_equal(asks_of_load(2, 1, f.epoch), 1);
@@ -55,8 +55,7 @@ static void a_load_with_the_info_asks_no_master(void **state ATTR_UNUSED)
 
 static struct load_result results[3];
 
-static void on_batch(struct rpc_pending *p ATTR_UNUSED, int code,
-		     const void *reply)
+static void on_batch(struct rpc_pending *, int code, const void *reply)
 {
 	const struct load_files_reply *r = reply;
 
@@ -79,7 +78,7 @@ static void load_batch(const struct load_item *items)
 	run(3000);
 }
 
-static void a_batch_has_a_result_for_each_file(void **state ATTR_UNUSED)
+static void a_batch_has_a_result_for_each_file(void **)
 {
 	const unsigned asked = f.files_asked;
 	struct load_item items[3] = { 0 };
@@ -122,7 +121,7 @@ static uint64_t preload(uint64_t id, uint64_t offset)
 	return metric_value(METRIC_preloaded_bytes) - before;
 }
 
-static void a_preload_fetches_only_what_is_kept(void **state ATTR_UNUSED)
+static void a_preload_fetches_only_what_is_kept(void **)
 {
 	struct store *store = f.nodes[0].store;
 	uint64_t fetched = 0;
@@ -161,7 +160,7 @@ static struct preload_files_reply preload_list(size_t n, uint32_t lanes,
 	return reply;
 }
 
-static void a_list_is_preloaded_in_lanes(void **state ATTR_UNUSED)
+static void a_list_is_preloaded_in_lanes(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 200, .max_ms = 200 };
 	struct preload_files_reply r;
@@ -184,7 +183,7 @@ static void a_list_is_preloaded_in_lanes(void **state ATTR_UNUSED)
 	assert_int_equal(r.fetched, 10);
 }
 
-static void a_list_stops_at_a_failure(void **state ATTR_UNUSED)
+static void a_list_stops_at_a_failure(void **)
 {
 	struct preload_files_reply r;
 
@@ -196,7 +195,7 @@ static void a_list_stops_at_a_failure(void **state ATTR_UNUSED)
 	assert_int_equal(r.failed, 1);
 }
 
-static void a_list_fetches_only_what_is_kept(void **state ATTR_UNUSED)
+static void a_list_fetches_only_what_is_kept(void **)
 {
 	struct preload_files_reply r;
 	uint64_t cached = 0;
@@ -212,7 +211,7 @@ static void a_list_fetches_only_what_is_kept(void **state ATTR_UNUSED)
 	assert_int_equal(r.bytes, cached);
 }
 
-static void a_file_that_does_not_fit_is_not_loaded(void **state ATTR_UNUSED)
+static void a_file_that_does_not_fit_is_not_loaded(void **)
 {
 	const struct load_request req = { .id = 1 };
 	struct load_reply reply;
@@ -225,7 +224,7 @@ static void a_file_that_does_not_fit_is_not_loaded(void **state ATTR_UNUSED)
 	assert_in_range(in_store(1), 1, 64 * MIB);
 }
 
-static void a_load_replaces_what_is_not_used(void **state ATTR_UNUSED)
+static void a_load_replaces_what_is_not_used(void **)
 {
 	struct load_request req = { .id = 30 };
 	struct load_reply reply;
@@ -247,7 +246,7 @@ static void a_load_replaces_what_is_not_used(void **state ATTR_UNUSED)
 }
 
 /* The range is still in memory, so the storage is not asked again. */
-static void a_load_caches_a_range_that_was_refused(void **state ATTR_UNUSED)
+static void a_load_caches_a_range_that_was_refused(void **)
 {
 	struct load_request req = { .id = 0 };
 	struct load_reply reply;
@@ -273,15 +272,14 @@ struct loading {
 	unsigned ended;
 };
 
-static void on_loaded(struct rpc_pending *p, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_loaded(struct rpc_pending *p, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	container_of(p, struct loading, pending)->ended++;
 }
 
 /* The cache fills while the preload fetches, so the range stays in memory. */
-static void a_refused_preload_is_cached_by_its_read(void **state ATTR_UNUSED)
+static void a_refused_preload_is_cached_by_its_read(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 8000, .max_ms = 8000 };
 	const struct load_item item = { .file.id = 1, .check = true };
@@ -313,7 +311,7 @@ static void a_refused_preload_is_cached_by_its_read(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1), MIB);
 }
 
-static void a_load_is_as_fast_as_it_may_be(void **state ATTR_UNUSED)
+static void a_load_is_as_fast_as_it_may_be(void **)
 {
 	struct load_request req = { .job = 7, .bandwidth = 4 * MIB };
 	struct loading loads[3] = { 0 };
@@ -335,7 +333,7 @@ static void a_load_is_as_fast_as_it_may_be(void **state ATTR_UNUSED)
 }
 
 /* Nobody has asked the new worker for the blocks whose home it becomes. */
-static void a_new_worker_takes_no_blocks_from_a_load(void **state ATTR_UNUSED)
+static void a_new_worker_takes_no_blocks_from_a_load(void **)
 {
 	struct load_request req = { .job = 7, .bandwidth = MIB };
 	struct loading loads[8] = { 0 };
@@ -355,7 +353,7 @@ static void a_new_worker_takes_no_blocks_from_a_load(void **state ATTR_UNUSED)
 }
 
 /* Whoever is the home: only those that are named have it. */
-static void who_is_not_named_loads_nothing(void **state ATTR_UNUSED)
+static void who_is_not_named_loads_nothing(void **)
 {
 	const uint32_t us[] = { 1 }, others[] = { 2 };
 	struct load_request req = { .workers = { others, 1 } };
@@ -385,8 +383,7 @@ enum { MANY = 60, READ_FILE = MANY + 1 };
 static struct rpc_pending many[MANY];
 static unsigned n_loaded, n_failed;
 
-static void on_one_of_many(struct rpc_pending *p ATTR_UNUSED, int code,
-			   const void *reply)
+static void on_one_of_many(struct rpc_pending *, int code, const void *reply)
 {
 	if (!code && ((const struct load_reply *)reply)->complete)
 		n_loaded++;
@@ -428,7 +425,7 @@ static void read_granted_for(unsigned seconds)
 				 0);
 }
 
-static void a_load_goes_on_beside_readers(void **state ATTR_UNUSED)
+static void a_load_goes_on_beside_readers(void **)
 {
 	load_beside_reader(7, 0);
 	read_granted_for(1);
@@ -451,7 +448,7 @@ static unsigned most_requests(uint64_t job, uint64_t bandwidth)
 	return numbers()->most_reading;
 }
 
-static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
+static void a_load_leaves_connections_to_readers(void **)
 {
 	const uint64_t yields = metric_value(METRIC_load_yields);
 
@@ -460,20 +457,20 @@ static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
 	assert_true(metric_value(METRIC_load_yields) > yields);
 }
 
-static void a_load_leaves_memory_to_readers(void **state ATTR_UNUSED)
+static void a_load_leaves_memory_to_readers(void **)
 {
 	f.nodes[0].worker->loads.max_fetching = 8 * MIB;
 	assert_int_equal(most_requests(7, 0), 2 * MIB / (256 * KIB));
 }
 
-static void a_load_with_a_bandwidth_does_not_yield(void **state ATTR_UNUSED)
+static void a_load_with_a_bandwidth_does_not_yield(void **)
 {
 	assert_int_equal(most_requests(7, 100 * MIB), MANY);
 }
 
 /* Also those that had to wait for memory or for the mount, and those of a load
  * with a bandwidth. */
-static void all_reads_of_a_load_are_background(void **state ATTR_UNUSED)
+static void all_reads_of_a_load_are_background(void **)
 {
 	f.nodes[0].worker->fetcher.fetches.shares.max = 2 * MIB;
 	load_many(7, 100 * MIB);
@@ -485,12 +482,12 @@ static void all_reads_of_a_load_are_background(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->background, MANY);
 }
 
-static void missing_copies_do_not_yield(void **state ATTR_UNUSED)
+static void missing_copies_do_not_yield(void **)
 {
 	assert_int_equal(most_requests(0, 0), MANY);
 }
 
-static void a_load_that_yields_can_be_cancelled(void **state ATTR_UNUSED)
+static void a_load_that_yields_can_be_cancelled(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 
@@ -503,7 +500,7 @@ static void a_load_that_yields_can_be_cancelled(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(MANY), 0);
 }
 
-static void a_reader_may_fetch_what_a_load_waits_for(void **state ATTR_UNUSED)
+static void a_reader_may_fetch_what_a_load_waits_for(void **)
 {
 	load_beside_reader(7, 4 * MIB);
 	run(100);

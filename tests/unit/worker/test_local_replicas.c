@@ -163,7 +163,7 @@ static void set_policy(uint64_t id, struct rules rules)
 
 /* ---- making replicas ---- */
 
-static void a_repeated_read_leaves_a_replica(void **state ATTR_UNUSED)
+static void a_repeated_read_leaves_a_replica(void **)
 {
 	uint64_t id, relayed;
 
@@ -180,7 +180,7 @@ static void a_repeated_read_leaves_a_replica(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 1);
 }
 
-static void the_master_hears_nothing_of_replicas(void **state ATTR_UNUSED)
+static void the_master_hears_nothing_of_replicas(void **)
 {
 	uint64_t id;
 
@@ -193,8 +193,7 @@ static void the_master_hears_nothing_of_replicas(void **state ATTR_UNUSED)
 	assert_int_equal(f.reported, 1);
 }
 
-static void a_file_of_several_blocks_gets_a_whole_replica(
-	void **state ATTR_UNUSED)
+static void a_file_of_several_blocks_gets_a_whole_replica(void **)
 {
 	const uint64_t size = 6 * MIB + 5;
 	uint64_t own;
@@ -219,7 +218,7 @@ static void a_file_of_several_blocks_gets_a_whole_replica(
 	assert_int_equal(numbers()->bytes, 2 * size);
 }
 
-static void a_file_that_its_home_lacks_gets_no_replica(void **state ATTR_UNUSED)
+static void a_file_that_its_home_lacks_gets_no_replica(void **)
 {
 	const uint64_t id = (start_with(64 * MIB), next_id(0, HOME));
 
@@ -228,7 +227,7 @@ static void a_file_that_its_home_lacks_gets_no_replica(void **state ATTR_UNUSED)
 	assert_int_equal(ask(id).replica, LOCAL_REPLICA_NONE);
 }
 
-static void a_partly_cached_file_gets_no_replica(void **state ATTR_UNUSED)
+static void a_partly_cached_file_gets_no_replica(void **)
 {
 	const uint64_t id = (start_with(64 * MIB), next_id(0, HOME));
 	struct reading r;
@@ -244,14 +243,13 @@ static void a_partly_cached_file_gets_no_replica(void **state ATTR_UNUSED)
 static struct rpc_call *lookups[8];
 static unsigned n_lookups;
 
-static void hold_lookup(void *role ATTR_UNUSED, struct rpc_call *call,
-			const void *request ATTR_UNUSED)
+static void hold_lookup(void *, struct rpc_call *call, const void *)
 {
 	assert_true(n_lookups < ARRAY_SIZE(lookups));
 	lookups[n_lookups++] = call;
 }
 
-static void only_one_open_waits_for_a_silent_master(void **state ATTR_UNUSED)
+static void only_one_open_waits_for_a_silent_master(void **)
 {
 	uint64_t ids[2] = { 0 };
 
@@ -273,7 +271,7 @@ static void only_one_open_waits_for_a_silent_master(void **state ATTR_UNUSED)
 
 /* ---- using replicas ---- */
 
-static void a_prefetch_finds_the_replica(void **state ATTR_UNUSED)
+static void a_prefetch_finds_the_replica(void **)
 {
 	struct fetch_ahead_request req = { .len = 16 * MIB };
 	struct fetch_ahead_reply reply;
@@ -286,7 +284,7 @@ static void a_prefetch_finds_the_replica(void **state ATTR_UNUSED)
 	assert_true(reply.cached && !reply.fetched);
 }
 
-static void a_damaged_replica_is_read_from_the_home(void **state ATTR_UNUSED)
+static void a_damaged_replica_is_read_from_the_home(void **)
 {
 	uint64_t id;
 	glob_t found;
@@ -307,7 +305,7 @@ static void a_damaged_replica_is_read_from_the_home(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 1);
 }
 
-static void a_caller_cannot_name_a_replica(void **state ATTR_UNUSED)
+static void a_caller_cannot_name_a_replica(void **)
 {
 	struct read_request req = { .len = 1 };
 	struct read_reply reply;
@@ -321,7 +319,7 @@ static void a_caller_cannot_name_a_replica(void **state ATTR_UNUSED)
 
 /* ---- space ---- */
 
-static void a_hard_disk_below_an_ssd_gets_no_replica(void **state ATTR_UNUSED)
+static void a_hard_disk_below_an_ssd_gets_no_replica(void **)
 {
 	f.hdd_capacity = 64 * MIB;
 	start_with(64 * MIB);
@@ -340,7 +338,7 @@ static uint64_t overfill(void)
 	return id;
 }
 
-static void a_full_cache_keeps_its_replicas(void **state ATTR_UNUSED)
+static void a_full_cache_keeps_its_replicas(void **)
 {
 	const uint64_t last = overfill(),
 		       replicas = totals().roles[STORE_LOCAL_REPLICA];
@@ -354,7 +352,7 @@ static void a_full_cache_keeps_its_replicas(void **state ATTR_UNUSED)
 	assert_int_equal(totals().evictions, 0);
 }
 
-static void unread_replicas_give_way_to_new_ones(void **state ATTR_UNUSED)
+static void unread_replicas_give_way_to_new_ones(void **)
 {
 	const uint64_t last = overfill();
 	unsigned opens = 0;
@@ -364,7 +362,7 @@ static void unread_replicas_give_way_to_new_ones(void **state ATTR_UNUSED)
 	assert_true(has_replica(last));
 }
 
-static void replicas_go_first_and_displace_nothing(void **state ATTR_UNUSED)
+static void replicas_go_first_and_displace_nothing(void **)
 {
 	const uint64_t last = overfill();
 	uint64_t id = 0;
@@ -385,7 +383,7 @@ static void replicas_go_first_and_displace_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(totals().files, 15);
 }
 
-static void granted_replicas_are_recalled_ahead(void **state ATTR_UNUSED)
+static void granted_replicas_are_recalled_ahead(void **)
 {
 	struct open_request req = { .grant = true, .replica = true };
 	struct open_reply reply;
@@ -421,7 +419,7 @@ static void granted_replicas_are_recalled_ahead(void **state ATTR_UNUSED)
 	assert_false(reply.granted);
 }
 
-static void clients_are_quiet_while_asking_is_useless(void **state ATTR_UNUSED)
+static void clients_are_quiet_while_asking_is_useless(void **)
 {
 	static uint64_t ids[5000];
 	struct release_request req = { .opened = { ids, ARRAY_SIZE(ids) },
@@ -442,7 +440,7 @@ static void clients_are_quiet_while_asking_is_useless(void **state ATTR_UNUSED)
 
 /* ---- policies ---- */
 
-static void a_limit_on_replicas_is_obeyed(void **state ATTR_UNUSED)
+static void a_limit_on_replicas_is_obeyed(void **)
 {
 	uint64_t id;
 
@@ -458,7 +456,7 @@ static void a_limit_on_replicas_is_obeyed(void **state ATTR_UNUSED)
 	assert_false(has_replica(id));
 }
 
-static void a_limit_from_release_0_2_0_is_obeyed(void **state ATTR_UNUSED)
+static void a_limit_from_release_0_2_0_is_obeyed(void **)
 {
 	const uint64_t id = (start_with(64 * MIB), next_id(0, HOME));
 
@@ -469,7 +467,7 @@ static void a_limit_from_release_0_2_0_is_obeyed(void **state ATTR_UNUSED)
 	assert_int_equal(use(id), LOCAL_REPLICA_NONE);
 }
 
-static void replicas_count_towards_a_quota(void **state ATTR_UNUSED)
+static void replicas_count_towards_a_quota(void **)
 {
 	/* This worker's share holds three files. */
 	const struct rules quota = { .quota_dir = 9, .quota = 7 * SIZE };
@@ -490,7 +488,7 @@ static void replicas_count_towards_a_quota(void **state ATTR_UNUSED)
 	assert_int_equal(use(first), LOCAL_REPLICA_NONE);
 }
 
-static void a_new_quota_applies_to_replicas(void **state ATTR_UNUSED)
+static void a_new_quota_applies_to_replicas(void **)
 {
 	const struct rules quota = { .quota_dir = 9, .quota = 3 * SIZE };
 	uint64_t id, own;
@@ -505,7 +503,7 @@ static void a_new_quota_applies_to_replicas(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(own), SIZE);
 }
 
-static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
+static void a_replica_of_a_pinned_file_is_not_pinned(void **)
 {
 	start_with(64 * MIB);
 	assert_true(
@@ -515,7 +513,7 @@ static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
 
 /* ---- revocation ---- */
 
-static void a_replica_ends_with_its_primary(void **state ATTR_UNUSED)
+static void a_replica_ends_with_its_primary(void **)
 {
 	uint64_t freed, stale, never, kept;
 
@@ -531,7 +529,7 @@ static void a_replica_ends_with_its_primary(void **state ATTR_UNUSED)
 	assert_true(has_replica(kept));
 }
 
-static void the_leader_has_replicas_dropped_at_once(void **state ATTR_UNUSED)
+static void the_leader_has_replicas_dropped_at_once(void **)
 {
 	struct drop_replicas_request req = { 0 };
 	struct drop_replicas_reply reply;
@@ -555,7 +553,7 @@ static void the_leader_has_replicas_dropped_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 2);
 }
 
-static void a_restart_makes_up_for_missed_drops(void **state ATTR_UNUSED)
+static void a_restart_makes_up_for_missed_drops(void **)
 {
 	uint64_t freed, kept;
 
@@ -568,12 +566,12 @@ static void a_restart_makes_up_for_missed_drops(void **state ATTR_UNUSED)
 	assert_int_equal(use(kept), LOCAL_REPLICA_PRESENT);
 }
 
-static void on_filled(struct store_req *req ATTR_UNUSED, ssize_t n)
+static void on_filled(struct store_req *, ssize_t n)
 {
 	assert_int_equal(n, 1);
 }
 
-static void a_check_spans_slices_and_calls(void **state ATTR_UNUSED)
+static void a_check_spans_slices_and_calls(void **)
 {
 	static struct store_req fills[1500];
 	static char byte = 1;
@@ -599,7 +597,7 @@ static void a_check_spans_slices_and_calls(void **state ATTR_UNUSED)
 	assert_true(has_replica(kept));
 }
 
-static void replicas_outlast_a_restart_of_their_home(void **state ATTR_UNUSED)
+static void replicas_outlast_a_restart_of_their_home(void **)
 {
 	uint64_t id;
 
@@ -613,7 +611,7 @@ static void replicas_outlast_a_restart_of_their_home(void **state ATTR_UNUSED)
 	assert_int_equal(ask(id).replica, LOCAL_REPLICA_PRESENT);
 }
 
-static void turning_them_off_drops_them(void **state ATTR_UNUSED)
+static void turning_them_off_drops_them(void **)
 {
 	uint64_t id;
 
@@ -627,7 +625,7 @@ static void turning_them_off_drops_them(void **state ATTR_UNUSED)
 
 /* ---- ids and sightings ---- */
 
-static void replica_ids_are_no_file_ids(void **state ATTR_UNUSED)
+static void replica_ids_are_no_file_ids(void **)
 {
 	const uint64_t generation = UINT64_C(0x03ffffff) << 32;
 	const uint64_t files[] = { 1, UINT64_C(1) << 31,
@@ -644,7 +642,7 @@ static void replica_ids_are_no_file_ids(void **state ATTR_UNUSED)
 					  &(struct store_rules){ 0 }));
 }
 
-static void repeats_are_exact_among_many_files(void **state ATTR_UNUSED)
+static void repeats_are_exact_among_many_files(void **)
 {
 	const uint64_t files = 50000000, step = 997,
 		       version = UINT64_C(1) << 32;

@@ -4,7 +4,7 @@
 
 #include "worker/common/mount_counts.h"
 
-static void busy_mounts_take_turns_and_lose_nothing(void **state ATTR_UNUSED)
+static void busy_mounts_take_turns_and_lose_nothing(void **)
 {
 	enum { MOUNTS = 500, BEATS = MOUNTS / MOUNT_SAMPLES_MAX + 1 };
 	uint64_t hits[MOUNTS + 1] = { 0 };
@@ -28,7 +28,7 @@ static void busy_mounts_take_turns_and_lose_nothing(void **state ATTR_UNUSED)
 	mount_counts_close(&c);
 }
 
-static void an_idle_mount_is_sent_only_on_demand(void **state ATTR_UNUSED)
+static void an_idle_mount_is_sent_only_on_demand(void **)
 {
 	struct mount_counts c = { 0 };
 	struct mount_samples room;

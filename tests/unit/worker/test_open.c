@@ -53,7 +53,7 @@ static void release(uint64_t id)
 	assert_int_equal(CALL(release, &req, &reply), 0);
 }
 
-static void an_open_reports_length_and_completeness(void **state ATTR_UNUSED)
+static void an_open_reports_length_and_completeness(void **)
 {
 	struct open_reply reply;
 
@@ -71,7 +71,7 @@ static void an_open_reports_length_and_completeness(void **state ATTR_UNUSED)
 	assert_false(reply.granted);
 }
 
-static void opening_a_removed_version_fails_as_stale(void **state ATTR_UNUSED)
+static void opening_a_removed_version_fails_as_stale(void **)
 {
 	const struct open_request req = { .id = 9 };
 	struct open_reply reply;
@@ -81,8 +81,7 @@ static void opening_a_removed_version_fails_as_stale(void **state ATTR_UNUSED)
 	assert_int_equal(CALL(open, &req, &reply), -ESTALE);
 }
 
-static void an_open_prefetches_metadata_of_the_next_files(
-	void **state ATTR_UNUSED)
+static void an_open_prefetches_metadata_of_the_next_files(void **)
 {
 	uint64_t id, old;
 
@@ -106,7 +105,7 @@ static void an_open_prefetches_metadata_of_the_next_files(
 }
 
 /* The worker must then ask for each file which peers have it cached. */
-static void with_two_workers_each_open_asks_the_master(void **state ATTR_UNUSED)
+static void with_two_workers_each_open_asks_the_master(void **)
 {
 	f.tells_next = true;
 	node_start(1);
@@ -118,7 +117,7 @@ static void with_two_workers_each_open_asks_the_master(void **state ATTR_UNUSED)
 	assert_int_equal(f.files_asked, 2);
 }
 
-static void a_complete_file_is_granted(void **state ATTR_UNUSED)
+static void a_complete_file_is_granted(void **)
 {
 	struct opening o;
 	char buf[1000];
@@ -140,8 +139,7 @@ static void a_complete_file_is_granted(void **state ATTR_UNUSED)
 }
 
 /* The files are too large to be verified synchronously. */
-static void after_a_restart_a_file_is_verified_and_granted(
-	void **state ATTR_UNUSED)
+static void after_a_restart_a_file_is_verified_and_granted(void **)
 {
 	struct opening o;
 
@@ -166,7 +164,7 @@ static void after_a_restart_a_file_is_verified_and_granted(
 }
 
 /* With passthrough, the new worker sees no read of a file that stays open. */
-static void a_file_that_stayed_open_is_verified_unread(void **state ATTR_UNUSED)
+static void a_file_that_stayed_open_is_verified_unread(void **)
 {
 	const struct open_request req = { .id = 1,
 					  .grant = true,
@@ -186,7 +184,7 @@ static void a_file_that_stayed_open_is_verified_unread(void **state ATTR_UNUSED)
 	assert_true(is_granted(1));
 }
 
-static void a_cancelled_open_gets_no_grant(void **state ATTR_UNUSED)
+static void a_cancelled_open_gets_no_grant(void **)
 {
 	const struct open_request req = { .id = 1, .grant = true };
 	struct opening o = { .fd = -1 };
@@ -219,7 +217,7 @@ static uint64_t touched(void)
 	return n;
 }
 
-static void opens_of_granted_files_count_as_accesses(void **state ATTR_UNUSED)
+static void opens_of_granted_files_count_as_accesses(void **)
 {
 	uint64_t id = 1, before;
 	const struct release_request req = { .opened = { &id, 1 } };
@@ -235,7 +233,7 @@ static void opens_of_granted_files_count_as_accesses(void **state ATTR_UNUSED)
 	assert_true(is_granted(1));
 }
 
-static void a_session_holds_a_file_once(void **state ATTR_UNUSED)
+static void a_session_holds_a_file_once(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);
@@ -246,7 +244,7 @@ static void a_session_holds_a_file_once(void **state ATTR_UNUSED)
 	release(1); /* the client has no such grant */
 }
 
-static void a_lost_session_releases_its_grants(void **state ATTR_UNUSED)
+static void a_lost_session_releases_its_grants(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);
@@ -257,7 +255,7 @@ static void a_lost_session_releases_its_grants(void **state ATTR_UNUSED)
 	assert_false(is_granted(1));
 }
 
-static void dropping_a_file_recalls_its_grants(void **state ATTR_UNUSED)
+static void dropping_a_file_recalls_its_grants(void **)
 {
 	uint64_t id = 1;
 	const struct drop_request req = { .ids = { &id, 1 } };
@@ -277,8 +275,7 @@ static void dropping_a_file_recalls_its_grants(void **state ATTR_UNUSED)
 	assert_true(open_file(1).complete);
 }
 
-static void a_file_dropped_during_a_fetch_is_not_cached(
-	void **state ATTR_UNUSED)
+static void a_file_dropped_during_a_fetch_is_not_cached(void **)
 {
 	uint64_t id = 1;
 	const struct drop_request req = { .ids = { &id, 1 } };

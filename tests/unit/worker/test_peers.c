@@ -7,7 +7,7 @@
 #include "core/policy/placement.h"
 
 /* Two workers: who is not the home asks the home, and keeps nothing. */
-static void the_home_is_asked_before_under_storage(void **state ATTR_UNUSED)
+static void the_home_is_asked_before_under_storage(void **)
 {
 	struct reading r;
 	unsigned i, asked = 0;
@@ -32,7 +32,7 @@ static void the_home_is_asked_before_under_storage(void **state ATTR_UNUSED)
 	assert_in_range(asked, 3, 17);
 }
 
-static void what_the_home_before_has_is_not_fetched(void **state ATTR_UNUSED)
+static void what_the_home_before_has_is_not_fetched(void **)
 {
 	struct reading r;
 	unsigned i, moved = 0;
@@ -57,7 +57,7 @@ static void what_the_home_before_has_is_not_fetched(void **state ATTR_UNUSED)
 }
 
 /* The one before is not asked for ever: the master knows by then. */
-static void who_holds_it_by_the_masters_word_is_asked(void **state ATTR_UNUSED)
+static void who_holds_it_by_the_masters_word_is_asked(void **)
 {
 	struct reading r;
 	unsigned i;
@@ -81,8 +81,7 @@ static void who_holds_it_by_the_masters_word_is_asked(void **state ATTR_UNUSED)
 }
 
 /* A new set is asked about once more. */
-static void a_file_that_is_known_has_its_holders_of_each_set(
-	void **state ATTR_UNUSED)
+static void a_file_that_is_known_has_its_holders_of_each_set(void **)
 {
 	struct reading r;
 
@@ -104,8 +103,7 @@ static void a_file_that_is_known_has_its_holders_of_each_set(
 	assert_in_range(f.files_asked, 1, 2);
 }
 
-static void a_peer_that_says_nothing_costs_a_second_once(
-	void **state ATTR_UNUSED)
+static void a_peer_that_says_nothing_costs_a_second_once(void **)
 {
 	struct reading r;
 	unsigned i, waited = 0;
@@ -144,8 +142,7 @@ static void files_at_home(uint64_t *ids, unsigned n)
 }
 
 /* It answers pings: what else it was asked for is waited for. */
-static void a_peer_that_takes_long_for_a_file_is_not_away(
-	void **state ATTR_UNUSED)
+static void a_peer_that_takes_long_for_a_file_is_not_away(void **)
 {
 	struct fake_ufs_faults faults = { .min_ms = 7000, .max_ms = 7000 };
 	struct reading here[2], home[2];
@@ -178,7 +175,7 @@ static void a_peer_that_takes_long_for_a_file_is_not_away(
 }
 
 /* And does not ask whom it stands in for. */
-static void who_stands_in_keeps_what_it_fetches(void **state ATTR_UNUSED)
+static void who_stands_in_keeps_what_it_fetches(void **)
 {
 	struct reading r;
 	unsigned i, home;
@@ -239,7 +236,7 @@ static void set_second_restarting(bool restarting)
 	run(3000);
 }
 
-static void a_stand_in_evicts_nothing_of_its_own(void **state ATTR_UNUSED)
+static void a_stand_in_evicts_nothing_of_its_own(void **)
 {
 	uint64_t own[3], other, next = 1;
 	unsigned i;
@@ -272,8 +269,7 @@ static void load_file(uint64_t id)
 }
 
 /* The master also loads a version that is being read before it is replaced. */
-static void a_stand_in_loads_what_it_had_no_spare_space_for(
-	void **state ATTR_UNUSED)
+static void a_stand_in_loads_what_it_had_no_spare_space_for(void **)
 {
 	uint64_t other, next = 1;
 
@@ -286,7 +282,7 @@ static void a_stand_in_loads_what_it_had_no_spare_space_for(
 	load_file(other);
 }
 
-static void a_load_keeps_the_spare_copy_of_a_stand_in(void **state ATTR_UNUSED)
+static void a_load_keeps_the_spare_copy_of_a_stand_in(void **)
 {
 	uint64_t other, next = 1;
 
@@ -308,7 +304,7 @@ static bool stays(uint64_t id)
 	return st.stays;
 }
 
-static void a_load_pins_nothing_at_a_stand_in(void **state ATTR_UNUSED)
+static void a_load_pins_nothing_at_a_stand_in(void **)
 {
 	uint64_t next = 1;
 	const uint64_t own = new_file_of(1, &next);
@@ -327,8 +323,7 @@ static void a_load_pins_nothing_at_a_stand_in(void **state ATTR_UNUSED)
 	assert_true(stays(other));
 }
 
-static void a_stand_in_evicts_for_a_home_that_stays_unreachable(
-	void **state ATTR_UNUSED)
+static void a_stand_in_evicts_for_a_home_that_stays_unreachable(void **)
 {
 	uint64_t next = 1;
 
@@ -387,8 +382,7 @@ static int unsettled_open(struct ufs **out, const struct ufs_env *env,
 	return 0;
 }
 
-static void what_is_unsettled_is_not_given_to_a_peer_to_cache(
-	void **state ATTR_UNUSED)
+static void what_is_unsettled_is_not_given_to_a_peer_to_cache(void **)
 {
 	struct reading r[20];
 	unsigned i;
@@ -417,7 +411,7 @@ static void what_is_unsettled_is_not_given_to_a_peer_to_cache(
 	}
 }
 
-static void unsettled_bytes_expire_while_they_are_read(void **state ATTR_UNUSED)
+static void unsettled_bytes_expire_while_they_are_read(void **)
 {
 	node_stop(0);
 	f.open_ufs = unsettled_open;
@@ -431,8 +425,7 @@ static void unsettled_bytes_expire_while_they_are_read(void **state ATTR_UNUSED)
 }
 
 /* Of a long file that goes from one to the next. */
-static void what_is_unsettled_stays_so_when_it_is_passed_on(
-	void **state ATTR_UNUSED)
+static void what_is_unsettled_stays_so_when_it_is_passed_on(void **)
 {
 	struct reading r;
 	unsigned i;
@@ -453,7 +446,7 @@ static void what_is_unsettled_stays_so_when_it_is_passed_on(
 	}
 }
 
-static void a_home_that_is_gone_is_no_obstacle(void **state ATTR_UNUSED)
+static void a_home_that_is_gone_is_no_obstacle(void **)
 {
 	struct reading r;
 	unsigned i;
@@ -481,7 +474,7 @@ static void put_duplicate(uint64_t id, uint64_t of)
 	f.files[id].duplicate.id = of;
 }
 
-static void a_duplicate_is_evicted_during_the_copy(void **state ATTR_UNUSED)
+static void a_duplicate_is_evicted_during_the_copy(void **)
 {
 	uint64_t reads;
 
@@ -496,7 +489,7 @@ static void a_duplicate_is_evicted_during_the_copy(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1), 0);
 }
 
-static void a_duplicate_in_flight_is_not_awaited(void **state ATTR_UNUSED)
+static void a_duplicate_in_flight_is_not_awaited(void **)
 {
 	struct reading slow;
 	uint64_t id;
@@ -516,7 +509,7 @@ static void a_duplicate_in_flight_is_not_awaited(void **state ATTR_UNUSED)
 	read_end(&slow);
 }
 
-static void a_new_duplicate_costs_one_lookup(void **state ATTR_UNUSED)
+static void a_new_duplicate_costs_one_lookup(void **)
 {
 	put_file(1, 100 * KIB);
 	read_file(1);

@@ -30,7 +30,7 @@ static uint64_t heed(const uint64_t *ids, const struct rules *rules, size_t n)
 	return reply.files;
 }
 
-static void a_policy_arrives_with_the_info_of_a_file(void **state ATTR_UNUSED)
+static void a_policy_arrives_with_the_info_of_a_file(void **)
 {
 	put_file(1, 100 * KIB);
 	put_file(2, 100 * KIB);
@@ -53,7 +53,7 @@ static void a_policy_arrives_with_the_info_of_a_file(void **state ATTR_UNUSED)
 	assert_int_equal(rules_of(3).group, 0);
 }
 
-static void a_never_cached_file_is_fetched_each_time(void **state ATTR_UNUSED)
+static void a_never_cached_file_is_fetched_each_time(void **)
 {
 	put_file(1, 100 * KIB);
 	f.files[1].rules.never = true;
@@ -64,8 +64,7 @@ static void a_never_cached_file_is_fetched_each_time(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 2);
 }
 
-static void a_new_policy_applies_to_cached_and_new_bytes(
-	void **state ATTR_UNUSED)
+static void a_new_policy_applies_to_cached_and_new_bytes(void **)
 {
 	const uint64_t ids[] = { 1, 2, 9 };
 	struct rules rules[3] = { { .pinned = true }, { .pinned = true } };
@@ -96,7 +95,7 @@ static unsigned that_stay(uint64_t from, uint64_t to)
 }
 
 /* Otherwise changes to the set of workers would fill them with pinned files. */
-static void a_pin_applies_only_at_the_home_of_a_file(void **state ATTR_UNUSED)
+static void a_pin_applies_only_at_the_home_of_a_file(void **)
 {
 	uint64_t i;
 
@@ -116,8 +115,7 @@ static void a_pin_applies_only_at_the_home_of_a_file(void **state ATTR_UNUSED)
 }
 
 /* The file waits for space that is in use by a client with a descriptor. */
-static void a_pinned_file_is_cached_once_space_is_released(
-	void **state ATTR_UNUSED)
+static void a_pinned_file_is_cached_once_space_is_released(void **)
 {
 	const struct open_request open = { .id = 1, .grant = true };
 	const uint64_t granted = 1;
@@ -152,7 +150,7 @@ static void a_pinned_file_is_cached_once_space_is_released(
 }
 
 /* The master's call may arrive before its reply to the registration. */
-static void policies_are_applied_before_registration(void **state ATTR_UNUSED)
+static void policies_are_applied_before_registration(void **)
 {
 	const struct rules pinned = { .pinned = true };
 	const uint64_t id = 1;
@@ -172,8 +170,7 @@ static void policies_are_applied_before_registration(void **state ATTR_UNUSED)
 
 /* The master sends updates only for files that the worker has at least partly
  * cached. */
-static void policies_of_uncached_files_are_looked_up_again(
-	void **state ATTR_UNUSED)
+static void policies_of_uncached_files_are_looked_up_again(void **)
 {
 	put_file(1, 100 * KIB);
 	put_file(2, 100 * KIB);

@@ -13,7 +13,7 @@ static uint32_t tag_of(uint64_t n)
 	return pool_tag((struct pool_key){ 0 }, n);
 }
 
-static void the_best_of_many_holders_stay(void **state ATTR_UNUSED)
+static void the_best_of_many_holders_stay(void **)
 {
 	struct holder_table t = { .max_bytes = MIB };
 	struct holder_entry found[POOL_HOLDERS];
@@ -31,7 +31,7 @@ static void the_best_of_many_holders_stay(void **state ATTR_UNUSED)
 	assert_int_equal(holder_table_find(&t, UINT32_MAX, found), 0);
 }
 
-static void a_block_takes_ten_bytes_of_the_limit(void **state ATTR_UNUSED)
+static void a_block_takes_ten_bytes_of_the_limit(void **)
 {
 	struct holder_table t = { .max_bytes = 1000000 };
 	struct holder_entry found[POOL_HOLDERS];
@@ -66,7 +66,7 @@ static void restart_with_pool(enum rpc_role caller)
 	run(1000);
 }
 
-static void only_workers_of_a_job_are_served(void **state ATTR_UNUSED)
+static void only_workers_of_a_job_are_served(void **)
 {
 	expect_of_all_calls(-EOPNOTSUPP);
 	restart_with_pool(f.identity.role);
@@ -105,12 +105,11 @@ static struct pools *start_job(unsigned more)
 	return &f.nodes[0].worker->pools;
 }
 
-static void on_ignored(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
-		       const void *reply ATTR_UNUSED)
+static void on_ignored(struct rpc_pending *, int, const void *)
 {
 }
 
-static void few_pools_are_listed_at_a_time(void **state ATTR_UNUSED)
+static void few_pools_are_listed_at_a_time(void **)
 {
 	const struct pools *pools = start_job(50);
 	static struct rpc_pending call;
@@ -129,7 +128,7 @@ static void few_pools_are_listed_at_a_time(void **state ATTR_UNUSED)
 		assert_true(pools->members[i]->is_listed[0]);
 }
 
-static void a_failed_listing_is_retried(void **state ATTR_UNUSED)
+static void a_failed_listing_is_retried(void **)
 {
 	const struct pools *pools = start_job(20);
 	struct pool_work *lists = &f.nodes[1].worker->pools.lists;
@@ -142,7 +141,7 @@ static void a_failed_listing_is_retried(void **state ATTR_UNUSED)
 	assert_true(pools->members[1]->is_listed[0]);
 }
 
-static void an_idle_directory_is_freed(void **state ATTR_UNUSED)
+static void an_idle_directory_is_freed(void **)
 {
 	struct holder_table *table = &start_job(4)->directory.table;
 
@@ -152,7 +151,7 @@ static void an_idle_directory_is_freed(void **state ATTR_UNUSED)
 	assert_null(table->slots);
 }
 
-static void slow_owners_delay_a_reader_once(void **state ATTR_UNUSED)
+static void slow_owners_delay_a_reader_once(void **)
 {
 	struct pool_directory *d;
 	struct reading r;
@@ -178,8 +177,7 @@ static void slow_owners_delay_a_reader_once(void **state ATTR_UNUSED)
 
 static struct pool_key sent_key;
 
-static void on_keyed(struct rpc_pending *p ATTR_UNUSED, int code,
-		     const void *reply)
+static void on_keyed(struct rpc_pending *, int code, const void *reply)
 {
 	const struct read_reply *r = reply;
 
@@ -187,7 +185,7 @@ static void on_keyed(struct rpc_pending *p ATTR_UNUSED, int code,
 	sent_key = (struct pool_key){ r->key_high, r->key_low };
 }
 
-static void bytes_from_a_fetch_have_its_key(void **state ATTR_UNUSED)
+static void bytes_from_a_fetch_have_its_key(void **)
 {
 	const struct read_request req = {
 		.id = 2, .len = 1, .if_present = true, .sent = true

@@ -60,7 +60,7 @@ static void fill_cache(void)
 	}
 }
 
-static void a_prefetched_file_is_cached(void **state ATTR_UNUSED)
+static void a_prefetched_file_is_cached(void **)
 {
 	struct asked a;
 
@@ -79,7 +79,7 @@ static void a_prefetched_file_is_cached(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 3);
 }
 
-static void an_uncached_prefetch_stays_in_memory(void **state ATTR_UNUSED)
+static void an_uncached_prefetch_stays_in_memory(void **)
 {
 	struct asked a[5];
 	uint64_t id, reads;
@@ -110,7 +110,7 @@ static void an_uncached_prefetch_stays_in_memory(void **state ATTR_UNUSED)
 	assert_true(numbers()->reads > reads);
 }
 
-static void prefetched_bytes_are_limited(void **state ATTR_UNUSED)
+static void prefetched_bytes_are_limited(void **)
 {
 	struct asked a[10];
 	uint64_t id, reads;
@@ -142,7 +142,7 @@ static void prefetched_bytes_are_limited(void **state ATTR_UNUSED)
 		cancel(&a[id - 1]);
 }
 
-static void a_read_retries_a_failed_prefetch(void **state ATTR_UNUSED)
+static void a_read_retries_a_failed_prefetch(void **)
 {
 	struct asked a;
 
@@ -159,7 +159,7 @@ static void a_read_retries_a_failed_prefetch(void **state ATTR_UNUSED)
 	assert_true(a.code < 0);
 }
 
-static void prefetch_calls_are_answered_at_shutdown(void **state ATTR_UNUSED)
+static void prefetch_calls_are_answered_at_shutdown(void **)
 {
 	struct asked a[10];
 	uint64_t id;

@@ -50,14 +50,14 @@ static unsigned read_within(uint64_t first, uint64_t ms)
 	return n;
 }
 
-static void a_scan_is_limited_while_a_neighbour_reads(void **state ATTR_UNUSED)
+static void a_scan_is_limited_while_a_neighbour_reads(void **)
 {
 	start_with(4 * SIZE);
 	open_file(OURS);
 	assert_int_equal(read_within(UNREAD, 900), 4);
 }
 
-static void read_ahead_is_limited_too(void **state ATTR_UNUSED)
+static void read_ahead_is_limited_too(void **)
 {
 	uint64_t before;
 	unsigned i;
@@ -76,15 +76,14 @@ static void read_ahead_is_limited_too(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads - before, 1);
 }
 
-static void the_neighbours_misses_do_not_wait(void **state ATTR_UNUSED)
+static void the_neighbours_misses_do_not_wait(void **)
 {
 	start_with(SIZE);
 	open_file(OURS);
 	assert_int_equal(read_within(OURS + 1, 200), AT_ONCE);
 }
 
-static void a_scan_is_unlimited_once_the_neighbour_is_idle(
-	void **state ATTR_UNUSED)
+static void a_scan_is_unlimited_once_the_neighbour_is_idle(void **)
 {
 	start_with(SIZE);
 	open_file(OURS);
@@ -93,21 +92,21 @@ static void a_scan_is_unlimited_once_the_neighbour_is_idle(
 	assert_int_equal(read_within(UNREAD, 200), AT_ONCE);
 }
 
-static void without_a_rate_no_fetch_is_delayed(void **state ATTR_UNUSED)
+static void without_a_rate_no_fetch_is_delayed(void **)
 {
 	start_with(0);
 	open_file(OURS);
 	assert_int_equal(read_within(UNREAD, 200), AT_ONCE);
 }
 
-static void delays_do_not_make_reads_time_out(void **state ATTR_UNUSED)
+static void delays_do_not_make_reads_time_out(void **)
 {
 	start_with(1);
 	open_file(OURS);
 	assert_int_equal(read_within(UNREAD, 200), 1);
 }
 
-static void shutdown_cancels_delayed_fetches(void **state ATTR_UNUSED)
+static void shutdown_cancels_delayed_fetches(void **)
 {
 	start_with(1);
 	open_file(OURS);

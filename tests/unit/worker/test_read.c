@@ -8,7 +8,7 @@
 #include "lib/sim.h"
 #include "worker/state.h"
 
-static void a_small_file_is_fetched_once_and_whole(void **state ATTR_UNUSED)
+static void a_small_file_is_fetched_once_and_whole(void **)
 {
 	put_file(1, 100 * KIB);
 	assert_int_equal(read_some(1, 5000, 77), 77);
@@ -22,14 +22,14 @@ static void a_small_file_is_fetched_once_and_whole(void **state ATTR_UNUSED)
 	assert_int_equal(f.files_asked, 1);
 }
 
-static void an_empty_file(void **state ATTR_UNUSED)
+static void an_empty_file(void **)
 {
 	put_file(1, 0);
 	assert_int_equal(read_some(1, 0, 100), 0);
 	assert_int_equal(numbers()->reads, 0);
 }
 
-static void a_large_file_comes_in_ranges(void **state ATTR_UNUSED)
+static void a_large_file_comes_in_ranges(void **)
 {
 	uint64_t at;
 
@@ -41,7 +41,7 @@ static void a_large_file_comes_in_ranges(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->reads, 4, 5);
 }
 
-static void a_read_across_ranges(void **state ATTR_UNUSED)
+static void a_read_across_ranges(void **)
 {
 	put_file(1, 13 * MIB + 5);
 	assert_int_equal(read_some(1, MIB - 7, 10 * MIB), 10 * MIB);
@@ -50,7 +50,7 @@ static void a_read_across_ranges(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, 13 * MIB + 5);
 }
 
-static void a_random_read_fetches_its_pages_only(void **state ATTR_UNUSED)
+static void a_random_read_fetches_its_pages_only(void **)
 {
 	put_file(1, 50 * MIB);
 	assert_int_equal(read_some(1, 30 * MIB + 100, 10), 10);
@@ -64,20 +64,18 @@ static struct {
 	unsigned reads, cancels;
 } slow;
 
-static void slow_close(struct ufs *u ATTR_UNUSED)
+static void slow_close(struct ufs *)
 {
 }
 
-static void slow_read(struct ufs *u ATTR_UNUSED, struct ufs_req *req,
-		      ufs_done_fn done)
+static void slow_read(struct ufs *, struct ufs_req *req, ufs_done_fn done)
 {
 	req->done = done;
 	slow.req = req;
 	slow.reads++;
 }
 
-static void slow_cancel(struct ufs *u ATTR_UNUSED,
-			struct ufs_req *req ATTR_UNUSED)
+static void slow_cancel(struct ufs *, struct ufs_req *)
 {
 	slow.cancels++;
 }
@@ -89,8 +87,8 @@ static const struct ufs_ops slow_ops = {
 	.cancel = slow_cancel,
 };
 
-static int slow_open(struct ufs **out, const struct ufs_env *env ATTR_UNUSED,
-		     const char *uri ATTR_UNUSED, struct err *err ATTR_UNUSED)
+static int slow_open(struct ufs **out, const struct ufs_env *, const char *,
+		     struct err *)
 {
 	slow.ufs.ops = &slow_ops;
 	*out = &slow.ufs;
@@ -106,7 +104,7 @@ static void slow_bytes(size_t from, size_t to)
 }
 
 /* Who wants the beginning of a range need not wait for its end. */
-static void bytes_are_served_as_they_come(void **state ATTR_UNUSED)
+static void bytes_are_served_as_they_come(void **)
 {
 	struct reading a, b;
 
@@ -136,7 +134,7 @@ static void bytes_are_served_as_they_come(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1), 4 * MIB);
 }
 
-static void what_is_not_admitted_is_served(void **state ATTR_UNUSED)
+static void what_is_not_admitted_is_served(void **)
 {
 	uint64_t at;
 
@@ -155,7 +153,7 @@ static void what_is_not_admitted_is_served(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 2);
 }
 
-static void a_changed_file_is_stale_and_suspected(void **state ATTR_UNUSED)
+static void a_changed_file_is_stale_and_suspected(void **)
 {
 	uint64_t old;
 
@@ -168,7 +166,7 @@ static void a_changed_file_is_stale_and_suspected(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1), 0);
 }
 
-static void a_removed_file_is_stale(void **state ATTR_UNUSED)
+static void a_removed_file_is_stale(void **)
 {
 	put_file(1, 300 * KIB);
 	fake_ufs_remove(f.ufs, "dir/file-1");
@@ -176,14 +174,13 @@ static void a_removed_file_is_stale(void **state ATTR_UNUSED)
 	assert_int_equal(f.suspected[1], 1);
 }
 
-static void a_version_that_the_master_does_not_know_is_stale(
-	void **state ATTR_UNUSED)
+static void a_version_that_the_master_does_not_know_is_stale(void **)
 {
 	assert_int_equal(read_some(9, 0, 10), -ESTALE);
 }
 
 /* Not before who has it open had time to say so. */
-static void blocks_of_a_version_that_changed_go(void **state ATTR_UNUSED)
+static void blocks_of_a_version_that_changed_go(void **)
 {
 	put_file(1, 20 * MIB);
 	assert_int_equal(read_some(1, 0, 10), 10);
@@ -196,7 +193,7 @@ static void blocks_of_a_version_that_changed_go(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1), 0);
 }
 
-static void under_storage_that_fails_is_told(void **state ATTR_UNUSED)
+static void under_storage_that_fails_is_told(void **)
 {
 	put_file(1, 300 * KIB);
 	fake_ufs_fail(f.ufs, 0, 1, -EIO);
@@ -217,7 +214,7 @@ static int open_with_key(struct ufs **out, const struct ufs_env *env,
 	return fake_ufs_open(out, env, uri, err);
 }
 
-static void keys_that_were_changed_are_fetched(void **state ATTR_UNUSED)
+static void keys_that_were_changed_are_fetched(void **)
 {
 	struct reading r;
 
@@ -235,7 +232,7 @@ static void keys_that_were_changed_are_fetched(void **state ATTR_UNUSED)
 	assert_int_equal(r.n, 300 * KIB);
 }
 
-static void all_who_are_refused_wait_for_the_new_keys(void **state ATTR_UNUSED)
+static void all_who_are_refused_wait_for_the_new_keys(void **)
 {
 	struct ufs_req *refused[4];
 	struct reading r[4];
@@ -274,8 +271,7 @@ static void read_slowly(struct reading *r)
 	run(100);
 }
 
-static void keys_that_are_refused_are_not_asked_for_ever(
-	void **state ATTR_UNUSED)
+static void keys_that_are_refused_are_not_asked_for_ever(void **)
 {
 	struct reading r;
 	unsigned asked;
@@ -293,7 +289,7 @@ static void keys_that_are_refused_are_not_asked_for_ever(
 }
 
 /* A second response might differ from the bytes that are being sent. */
-static void new_keys_do_not_overwrite_delivered_bytes(void **state ATTR_UNUSED)
+static void new_keys_do_not_overwrite_delivered_bytes(void **)
 {
 	struct reading r;
 	unsigned reads, asked;
@@ -315,8 +311,7 @@ static void new_keys_do_not_overwrite_delivered_bytes(void **state ATTR_UNUSED)
 
 /* The master is asked again in the same millisecond, for a reason that is not
  * this mount's. */
-static void keys_that_were_just_asked_for_are_not_awaited(
-	void **state ATTR_UNUSED)
+static void keys_that_were_just_asked_for_are_not_awaited(void **)
 {
 	struct reading r;
 	unsigned reads;
@@ -338,7 +333,7 @@ static void keys_that_were_just_asked_for_are_not_awaited(
 }
 
 /* Over 256 KiB bytes are sent from the file. */
-static void what_is_lent_can_be_dropped_meanwhile(void **state ATTR_UNUSED)
+static void what_is_lent_can_be_dropped_meanwhile(void **)
 {
 	struct reading r;
 	struct store_totals t;
@@ -372,7 +367,7 @@ static void flip(const char *dir)
 	assert_int_equal(system(command), 0);
 }
 
-static void damage_is_not_lent(void **state ATTR_UNUSED)
+static void damage_is_not_lent(void **)
 {
 	put_file(1, 3 * MIB);
 	read_file(1);
@@ -381,7 +376,7 @@ static void damage_is_not_lent(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 2);
 }
 
-static void what_is_cached_needs_nobody_else(void **state ATTR_UNUSED)
+static void what_is_cached_needs_nobody_else(void **)
 {
 	put_file(1, 300 * KIB);
 	read_file(1);
@@ -393,7 +388,7 @@ static void what_is_cached_needs_nobody_else(void **state ATTR_UNUSED)
 	fake_ufs_hold(f.ufs, false);
 }
 
-static void what_is_not_cached_waits_for_the_master(void **state ATTR_UNUSED)
+static void what_is_not_cached_waits_for_the_master(void **)
 {
 	struct reading r;
 
@@ -409,7 +404,7 @@ static void what_is_not_cached_waits_for_the_master(void **state ATTR_UNUSED)
 }
 
 /* As one that stops would: the reader asks again, perhaps another worker. */
-static void a_worker_that_reaches_no_master_says_so(void **state ATTR_UNUSED)
+static void a_worker_that_reaches_no_master_says_so(void **)
 {
 	struct reading r;
 
@@ -426,8 +421,7 @@ static void a_worker_that_reaches_no_master_says_so(void **state ATTR_UNUSED)
 
 /* Only the master knows whether it was renamed.  Its reader retries on
  * ESHUTDOWN, but ESTALE would reach the program. */
-static void a_missing_file_is_not_stale_without_a_master(
-	void **state ATTR_UNUSED)
+static void a_missing_file_is_not_stale_without_a_master(void **)
 {
 	struct reading r;
 
@@ -444,7 +438,7 @@ static void a_missing_file_is_not_stale_without_a_master(
 	assert_int_equal(read_some(1, 30000 * KIB, 10), -ESTALE);
 }
 
-static void an_old_epoch_is_told_so(void **state ATTR_UNUSED)
+static void an_old_epoch_is_told_so(void **)
 {
 	put_file(1, 300 * KIB);
 	put_file(2, 300 * KIB);
@@ -462,8 +456,7 @@ static void an_old_epoch_is_told_so(void **state ATTR_UNUSED)
 static struct known_set_reply known;
 static size_t known_n;
 
-static void on_known(struct rpc_pending *p ATTR_UNUSED, int code,
-		     const void *reply)
+static void on_known(struct rpc_pending *, int code, const void *reply)
 {
 	assert_int_equal(code, 0);
 	known = *(const struct known_set_reply *)reply;
@@ -474,7 +467,7 @@ static void on_known(struct rpc_pending *p ATTR_UNUSED, int code,
 			    f.nodes[1].address, strlen(f.nodes[1].address));
 }
 
-static void the_set_is_told_as_it_is_known(void **state ATTR_UNUSED)
+static void the_set_is_told_as_it_is_known(void **)
 {
 	const struct known_set_request req = { 0 };
 	struct rpc_pending p = { .fd = -1 };
@@ -488,7 +481,7 @@ static void the_set_is_told_as_it_is_known(void **state ATTR_UNUSED)
 	assert_int_equal(known.block_size, 256 * MIB);
 }
 
-static void a_read_too_long_is_refused(void **state ATTR_UNUSED)
+static void a_read_too_long_is_refused(void **)
 {
 	struct reading r;
 

@@ -93,7 +93,7 @@ static void stop(void)
 	sim_free(f.loop);
 }
 
-static void the_cluster_keeps_a_limit_that_changes(void **state ATTR_UNUSED)
+static void the_cluster_keeps_a_limit_that_changes(void **)
 {
 	static const unsigned sizes[] = { 1, 3, WORKERS };
 
@@ -114,7 +114,7 @@ static void the_cluster_keeps_a_limit_that_changes(void **state ATTR_UNUSED)
 	}
 }
 
-static void shares_follow_the_weights(void **state ATTR_UNUSED)
+static void shares_follow_the_weights(void **)
 {
 	start(2, 80);
 	run(10000);
@@ -123,7 +123,7 @@ static void shares_follow_the_weights(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void awaited_and_cancelled_reads_go_first(void **state ATTR_UNUSED)
+static void awaited_and_cancelled_reads_go_first(void **)
 {
 	struct reader *r = f.readers[0];
 

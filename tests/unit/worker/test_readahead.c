@@ -17,7 +17,7 @@ static void read_in_order(uint64_t id, uint64_t from, uint64_t to)
 	run(100);
 }
 
-static void what_is_read_in_order_is_fetched_ahead(void **state ATTR_UNUSED)
+static void what_is_read_in_order_is_fetched_ahead(void **)
 {
 	put_file(1, 60 * MIB);
 	read_in_order(1, 0, MIB);
@@ -35,7 +35,7 @@ static void what_is_read_in_order_is_fetched_ahead(void **state ATTR_UNUSED)
 }
 
 /* However much of the file is there by then. */
-static void who_jumps_about_gets_what_he_asks_for(void **state ATTR_UNUSED)
+static void who_jumps_about_gets_what_he_asks_for(void **)
 {
 	const uint64_t size = 60 * MIB, page = 128 * KIB, len = 60 * KIB;
 	bool wanted[480] = { false };
@@ -56,8 +56,7 @@ static void who_jumps_about_gets_what_he_asks_for(void **state ATTR_UNUSED)
 	assert_in_range(n, 300, 480);
 }
 
-static void who_begins_in_the_middle_gets_as_much_again(
-	void **state ATTR_UNUSED)
+static void who_begins_in_the_middle_gets_as_much_again(void **)
 {
 	const uint64_t from = 10 * MIB + 12 * KIB, page = 128 * KIB;
 	uint64_t at = from, len = 16 * KIB;
@@ -72,7 +71,7 @@ static void who_begins_in_the_middle_gets_as_much_again(
 }
 
 /* A header is read from the start too. */
-static void a_short_read_at_the_start_is_no_stream(void **state ATTR_UNUSED)
+static void a_short_read_at_the_start_is_no_stream(void **)
 {
 	put_file(1, 60 * MIB);
 	assert_int_equal(read_some(1, 0, 64 * KIB), 64 * KIB);
@@ -83,8 +82,7 @@ static void a_short_read_at_the_start_is_no_stream(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, 4 * MIB);
 }
 
-static void on_predicted(struct rpc_pending *p ATTR_UNUSED, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_predicted(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 }
@@ -118,7 +116,7 @@ static uint64_t read_predicted(uint64_t offset, uint64_t span, uint64_t until)
 	return numbers()->bytes;
 }
 
-static void a_clients_prediction_replaces_the_workers(void **state ATTR_UNUSED)
+static void a_clients_prediction_replaces_the_workers(void **)
 {
 	put_file(1, 60 * MIB);
 	for (uint64_t at = 0; at < 7 * MIB; at += MIB)
@@ -129,7 +127,7 @@ static void a_clients_prediction_replaces_the_workers(void **state ATTR_UNUSED)
 			 (8 + 16) * MIB);
 }
 
-static void a_run_across_opens_is_predicted_here(void **state ATTR_UNUSED)
+static void a_run_across_opens_is_predicted_here(void **)
 {
 	put_file(1, 60 * MIB);
 	for (uint64_t at = 0; at < 3 * MIB; at += MIB)
@@ -138,8 +136,7 @@ static void a_run_across_opens_is_predicted_here(void **state ATTR_UNUSED)
 }
 
 /* What failed and nobody waited for is nobody's failure. */
-static void what_was_fetched_ahead_in_vain_is_no_readers_error(
-	void **state ATTR_UNUSED)
+static void what_was_fetched_ahead_in_vain_is_no_readers_error(void **)
 {
 	put_file(1, 60 * MIB);
 	read_in_order(1, 0, 2 * MIB);
@@ -152,7 +149,7 @@ static void what_was_fetched_ahead_in_vain_is_no_readers_error(
 }
 
 /* What cannot be cached is fetched ahead only as far as it can be held. */
-static void what_is_pushed_out_is_not_fetched_ahead(void **state ATTR_UNUSED)
+static void what_is_pushed_out_is_not_fetched_ahead(void **)
 {
 	const uint64_t size = 40 * MIB, files = 8;
 	uint64_t at, id;
@@ -180,8 +177,7 @@ static void what_is_pushed_out_is_not_fetched_ahead(void **state ATTR_UNUSED)
 }
 
 /* However much there is to fetch ahead. */
-static void what_is_wanted_does_not_wait_for_what_may_be(
-	void **state ATTR_UNUSED)
+static void what_is_wanted_does_not_wait_for_what_may_be(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 100, .max_ms = 100 };
 	struct reading r[4];
@@ -236,8 +232,7 @@ static void restart_with(uint64_t capacity, unsigned latency_ms)
 }
 
 /* Nothing is cached here, so this also shows that the stream holds it all. */
-static void the_window_grows_with_latency_up_to_the_budget(
-	void **state ATTR_UNUSED)
+static void the_window_grows_with_latency_up_to_the_budget(void **)
 {
 	uint64_t at;
 
@@ -276,8 +271,7 @@ static uint64_t read_head(uint64_t id, uint64_t size)
 	return (numbers()->bytes - before) / MIB;
 }
 
-static void a_file_starts_wide_after_one_was_read_through(
-	void **state ATTR_UNUSED)
+static void a_file_starts_wide_after_one_was_read_through(void **)
 {
 	const uint64_t size = 160 * MIB;
 
@@ -291,7 +285,7 @@ static void a_file_starts_wide_after_one_was_read_through(
 	assert_in_range(read_head(4, size), 4, 4 + 32);
 }
 
-static void numbered_directories_are_read_alike(void **state ATTR_UNUSED)
+static void numbered_directories_are_read_alike(void **)
 {
 	static const char *const paths[] = { "day=9/a", "val/a", "day=10/a" };
 	const uint64_t size = 16 * MIB;
@@ -308,8 +302,7 @@ static void numbered_directories_are_read_alike(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(3), size);
 }
 
-static void the_first_tensor_of_the_next_shard_fetches_little(
-	void **state ATTR_UNUSED)
+static void the_first_tensor_of_the_next_shard_fetches_little(void **)
 {
 	const uint64_t size = 160 * MIB;
 
@@ -320,7 +313,7 @@ static void the_first_tensor_of_the_next_shard_fetches_little(
 	assert_in_range(read_head(2, size), 4, 4 + 32);
 }
 
-static void only_one_abandoned_stream_is_trusted(void **state ATTR_UNUSED)
+static void only_one_abandoned_stream_is_trusted(void **)
 {
 	uint64_t before = 0;
 
@@ -337,7 +330,7 @@ static void only_one_abandoned_stream_is_trusted(void **state ATTR_UNUSED)
 
 /* The second reader starts within the first one's window, as after a change of
  * workers.  */
-static void a_second_reader_takes_over_a_window(void **state ATTR_UNUSED)
+static void a_second_reader_takes_over_a_window(void **)
 {
 	const uint64_t end = 160 * MIB;
 
@@ -350,7 +343,7 @@ static void a_second_reader_takes_over_a_window(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->bytes, end + 140 * MIB, 900 * MIB);
 }
 
-static void the_window_of_a_slow_reader_stays_small(void **state ATTR_UNUSED)
+static void the_window_of_a_slow_reader_stays_small(void **)
 {
 	restart_with(MIB, 20);
 	put_file(1, 200 * MIB);
@@ -358,8 +351,7 @@ static void the_window_of_a_slow_reader_stays_small(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, (40 + 16) * MIB);
 }
 
-static void streams_of_one_file_survive_reads_out_of_order(
-	void **state ATTR_UNUSED)
+static void streams_of_one_file_survive_reads_out_of_order(void **)
 {
 	const uint64_t second = 100 * MIB;
 	uint64_t i, at;
@@ -374,8 +366,7 @@ static void streams_of_one_file_survive_reads_out_of_order(
 	assert_int_equal(numbers()->bytes, 2 * (24 + 16) * MIB);
 }
 
-static void the_home_of_the_next_block_fetches_ahead_too(
-	void **state ATTR_UNUSED)
+static void the_home_of_the_next_block_fetches_ahead_too(void **)
 {
 	const uint64_t block = 8 * MIB;
 	uint64_t id, theirs = 0;
@@ -410,8 +401,7 @@ static uint64_t read_here_and_there(uint64_t id, size_t len)
 	return numbers()->bytes - before;
 }
 
-static void weights_are_fetched_whole_for_large_reads_only(
-	void **state ATTR_UNUSED)
+static void weights_are_fetched_whole_for_large_reads_only(void **)
 {
 	restart_with(300 * MIB, 20);
 	assert_int_equal(read_here_and_there(1, MIB), (4 + 4) * MIB);
@@ -422,7 +412,7 @@ static void weights_are_fetched_whole_for_large_reads_only(
 	assert_true(numbers()->most_reading >= 8);
 }
 
-static void a_sweep_does_not_run_far_beyond_its_reader(void **state ATTR_UNUSED)
+static void a_sweep_does_not_run_far_beyond_its_reader(void **)
 {
 	restart_with(1024 * MIB, 20);
 	strcpy(f.ending, ".safetensors");
@@ -447,8 +437,7 @@ static void expect_at(unsigned node, uint64_t id, uint64_t at, uint64_t len)
 			 0);
 }
 
-static void expected_bytes_are_fetched_once_and_in_parallel(
-	void **state ATTR_UNUSED)
+static void expected_bytes_are_fetched_once_and_in_parallel(void **)
 {
 	restart_with(300 * MIB, 50);
 	put_file(1, 200 * MIB + 5);
@@ -461,7 +450,7 @@ static void expected_bytes_are_fetched_once_and_in_parallel(
 	assert_int_equal(numbers()->bytes, 192 * MIB + 5);
 }
 
-static void expected_bytes_evict_nothing_in_use(void **state ATTR_UNUSED)
+static void expected_bytes_evict_nothing_in_use(void **)
 {
 	f.evictor = "lru";
 	restart_with(64 * MIB, 20);
@@ -477,7 +466,7 @@ static void expected_bytes_evict_nothing_in_use(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, 30 * MIB + in_store(2));
 }
 
-static void a_failure_ends_the_expected_fetches(void **state ATTR_UNUSED)
+static void a_failure_ends_the_expected_fetches(void **)
 {
 	restart_with(300 * MIB, 20);
 	put_file(1, 200 * MIB);
@@ -488,8 +477,7 @@ static void a_failure_ends_the_expected_fetches(void **state ATTR_UNUSED)
 	assert_int_equal(read_some(1, 0, MIB), MIB);
 }
 
-static void expected_bytes_wait_for_the_window_and_expire(
-	void **state ATTR_UNUSED)
+static void expected_bytes_wait_for_the_window_and_expire(void **)
 {
 	restart_with(300 * MIB, 0);
 	put_file(1, 200 * MIB);
@@ -504,8 +492,7 @@ static void expected_bytes_wait_for_the_window_and_expire(
 	assert_int_equal(numbers()->bytes, (16 + 4) * MIB);
 }
 
-static void expected_ranges_of_several_hosts_are_merged(
-	void **state ATTR_UNUSED)
+static void expected_ranges_of_several_hosts_are_merged(void **)
 {
 	restart_with(300 * MIB, 0);
 	put_file(1, 200 * MIB);
@@ -519,8 +506,7 @@ static void expected_ranges_of_several_hosts_are_merged(
 	assert_int_equal(numbers()->bytes, 60 * MIB);
 }
 
-static void a_reader_widens_an_expected_range_to_the_file(
-	void **state ATTR_UNUSED)
+static void a_reader_widens_an_expected_range_to_the_file(void **)
 {
 	restart_with(300 * MIB, 20);
 	strcpy(f.ending, ".safetensors");
@@ -537,7 +523,7 @@ static void a_reader_widens_an_expected_range_to_the_file(
 	assert_int_equal(numbers()->bytes, 200 * MIB);
 }
 
-static void only_its_home_fetches_an_expected_block(void **state ATTR_UNUSED)
+static void only_its_home_fetches_an_expected_block(void **)
 {
 	const uint64_t block = 8 * MIB;
 
@@ -552,7 +538,7 @@ static void only_its_home_fetches_an_expected_block(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, 8 * block);
 }
 
-static void one_tensor_is_read_ahead_at_once_and_alone(void **state ATTR_UNUSED)
+static void one_tensor_is_read_ahead_at_once_and_alone(void **)
 {
 	restart_with(300 * MIB, 0);
 	strcpy(f.ending, ".gguf");
@@ -562,8 +548,7 @@ static void one_tensor_is_read_ahead_at_once_and_alone(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, (4 + 4 + 16) * MIB);
 }
 
-static void a_short_tensor_after_a_long_one_is_fetched_alone(
-	void **state ATTR_UNUSED)
+static void a_short_tensor_after_a_long_one_is_fetched_alone(void **)
 {
 	uint64_t before;
 
@@ -576,7 +561,7 @@ static void a_short_tensor_after_a_long_one_is_fetched_alone(
 	assert_int_equal(numbers()->bytes - before, MIB);
 }
 
-static void a_tensor_is_read_ahead_backwards_too(void **state ATTR_UNUSED)
+static void a_tensor_is_read_ahead_backwards_too(void **)
 {
 	uint64_t mib;
 
@@ -592,15 +577,14 @@ static void a_tensor_is_read_ahead_backwards_too(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 3 + 5);
 }
 
-static void weights_larger_than_the_cache_are_not(void **state ATTR_UNUSED)
+static void weights_larger_than_the_cache_are_not(void **)
 {
 	restart_with(30 * MIB, 0);
 	strcpy(f.ending, ".safetensors");
 	assert_int_equal(read_here_and_there(1, MIB), (4 + 4) * MIB);
 }
 
-static void weights_that_evict_each_other_are_fetched_whole_once(
-	void **state ATTR_UNUSED)
+static void weights_that_evict_each_other_are_fetched_whole_once(void **)
 {
 	const uint64_t size = 40 * MIB + 5, reads = 30;
 	uint64_t i;
@@ -621,7 +605,7 @@ static void weights_that_evict_each_other_are_fetched_whole_once(
 	assert_int_equal(in_store(1), size);
 }
 
-static void fetching_weights_stops_at_a_failure(void **state ATTR_UNUSED)
+static void fetching_weights_stops_at_a_failure(void **)
 {
 	f.max_fetching = 48 * MIB;
 	restart_with(300 * MIB, 20);
@@ -632,7 +616,7 @@ static void fetching_weights_stops_at_a_failure(void **state ATTR_UNUSED)
 	read_in_order(1, 20 * MIB, 28 * MIB);
 }
 
-static void gaps_and_backward_reads_take_few_requests(void **state ATTR_UNUSED)
+static void gaps_and_backward_reads_take_few_requests(void **)
 {
 	const uint64_t size = 24 * MIB;
 
@@ -648,7 +632,7 @@ static void gaps_and_backward_reads_take_few_requests(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->bytes, size, 2 * size);
 }
 
-static void a_record_takes_one_request(void **state ATTR_UNUSED)
+static void a_record_takes_one_request(void **)
 {
 	struct fake_ufs_numbers before;
 
@@ -682,18 +666,18 @@ static void read_slowly(uint64_t readers, uint64_t files, uint64_t size)
 			readers * size * 6 / 5);
 }
 
-static void a_slow_reader_fetches_refused_bytes_once(void **state ATTR_UNUSED)
+static void a_slow_reader_fetches_refused_bytes_once(void **)
 {
 	read_slowly(1, 1, 24 * MIB);
 }
 
-static void small_files_are_fetched_once_too(void **state ATTR_UNUSED)
+static void small_files_are_fetched_once_too(void **)
 {
 	f.memory = 56 * MIB;
 	read_slowly(20, 20, 2 * MIB);
 }
 
-static void a_hundred_streams_share_the_least_memory(void **state ATTR_UNUSED)
+static void a_hundred_streams_share_the_least_memory(void **)
 {
 	f.memory = 56 * MIB;
 	buffer_pool_start(f.loop, f.memory);
@@ -702,7 +686,7 @@ static void a_hundred_streams_share_the_least_memory(void **state ATTR_UNUSED)
 	assert_in_range(metric_value(METRIC_buffers_peak), 1, f.memory);
 }
 
-static void abandoned_streams_yield_their_memory(void **state ATTR_UNUSED)
+static void abandoned_streams_yield_their_memory(void **)
 {
 	uint64_t before;
 
@@ -720,7 +704,7 @@ static void abandoned_streams_yield_their_memory(void **state ATTR_UNUSED)
 }
 
 /* The readers of the first files have left too recently to count as gone. */
-static void cached_ranges_yield_their_memory_at_once(void **state ATTR_UNUSED)
+static void cached_ranges_yield_their_memory_at_once(void **)
 {
 	uint64_t before;
 
@@ -738,7 +722,7 @@ static void cached_ranges_yield_their_memory_at_once(void **state ATTR_UNUSED)
 }
 
 /* Holding every range until it is read fetches 2.8 times the bytes here. */
-static void read_ahead_does_not_evict_itself(void **state ATTR_UNUSED)
+static void read_ahead_does_not_evict_itself(void **)
 {
 	const uint64_t readers = 32, size = 32 * MIB;
 
@@ -754,7 +738,7 @@ static void read_ahead_does_not_evict_itself(void **state ATTR_UNUSED)
 }
 
 /* None of the later files is long enough to show that its reader is fast. */
-static void abandoned_streams_yield_to_short_runs(void **state ATTR_UNUSED)
+static void abandoned_streams_yield_to_short_runs(void **)
 {
 	uint64_t id, before = 0;
 
@@ -776,7 +760,7 @@ static void abandoned_streams_yield_to_short_runs(void **state ATTR_UNUSED)
 }
 
 /* Twenty readers take turns, one per second. */
-static void a_fast_reader_spares_slow_ones(void **state ATTR_UNUSED)
+static void a_fast_reader_spares_slow_ones(void **)
 {
 	const uint64_t len = 256 * KIB, size = 8 * len, slow = 20;
 	uint64_t before, fetched = 0;
@@ -797,7 +781,7 @@ static void a_fast_reader_spares_slow_ones(void **state ATTR_UNUSED)
 	assert_in_range(fetched, slow * size, slow * size * 6 / 5);
 }
 
-static void held_bytes_are_cached_once_there_is_room(void **state ATTR_UNUSED)
+static void held_bytes_are_cached_once_there_is_room(void **)
 {
 	const uint64_t size = 12 * MIB;
 

@@ -59,7 +59,7 @@ static void open_for_long(uint64_t id)
 		open_often(0, id, 60);
 }
 
-static void a_hot_file_is_replicated_and_announced(void **state ATTR_UNUSED)
+static void a_hot_file_is_replicated_and_announced(void **)
 {
 	uint64_t id, reads;
 
@@ -81,7 +81,7 @@ static void a_hot_file_is_replicated_and_announced(void **state ATTR_UNUSED)
 }
 
 /* The home worker also counts the readers that now use only the replica. */
-static void a_replica_stays_while_it_is_used_elsewhere(void **state ATTR_UNUSED)
+static void a_replica_stays_while_it_is_used_elsewhere(void **)
 {
 	unsigned i;
 	uint64_t id;
@@ -96,7 +96,7 @@ static void a_replica_stays_while_it_is_used_elsewhere(void **state ATTR_UNUSED)
 	assert_int_equal(open_file(id).copies.n, 1);
 }
 
-static void an_unused_replica_is_evicted_first(void **state ATTR_UNUSED)
+static void an_unused_replica_is_evicted_first(void **)
 {
 	uint64_t id, other, own = 0;
 
@@ -125,7 +125,7 @@ static void an_unused_replica_is_evicted_first(void **state ATTR_UNUSED)
 	assert_int_equal(copied(own), SIZE);
 }
 
-static void a_lost_replica_is_no_longer_announced(void **state ATTR_UNUSED)
+static void a_lost_replica_is_no_longer_announced(void **)
 {
 	uint64_t id;
 
@@ -143,7 +143,7 @@ static void a_lost_replica_is_no_longer_announced(void **state ATTR_UNUSED)
 	assert_int_equal(open_file(id).copies.n, 1);
 }
 
-static void a_policy_limits_the_replicas(void **state ATTR_UNUSED)
+static void a_policy_limits_the_replicas(void **)
 {
 	struct rules rules = { 0 };
 	struct heed_request req = { .rules = { &rules, 1 } };
@@ -172,7 +172,7 @@ static void a_policy_limits_the_replicas(void **state ATTR_UNUSED)
 
 /* The worker is at its limit of concurrent fetches when the replication begins.
  */
-static void queued_fetches_of_a_replica_are_cached_too(void **state ATTR_UNUSED)
+static void queued_fetches_of_a_replica_are_cached_too(void **)
 {
 	struct reading r;
 	uint64_t id, sent;
@@ -208,8 +208,7 @@ static void fill_for_good(unsigned node, uint64_t id)
 }
 
 /* In both respects it differs from a local replica. */
-static void a_replica_enters_a_full_cache_and_outlives_its_home(
-	void **state ATTR_UNUSED)
+static void a_replica_enters_a_full_cache_and_outlives_its_home(void **)
 {
 	const struct store_rules none = { 0 };
 	uint64_t id, reads;
@@ -239,7 +238,7 @@ static void a_replica_enters_a_full_cache_and_outlives_its_home(
 	assert_int_equal(numbers()->reads, reads);
 }
 
-static void a_full_worker_is_not_asked_repeatedly(void **state ATTR_UNUSED)
+static void a_full_worker_is_not_asked_repeatedly(void **)
 {
 	uint64_t id, sent;
 
@@ -255,7 +254,7 @@ static void a_full_worker_is_not_asked_repeatedly(void **state ATTR_UNUSED)
 	assert_in_range(metric_value(METRIC_bytes_local) - sent, 1, 2 * SIZE);
 }
 
-static void a_freed_file_is_not_replicated(void **state ATTR_UNUSED)
+static void a_freed_file_is_not_replicated(void **)
 {
 	uint64_t id, reads;
 
@@ -272,14 +271,13 @@ static void a_freed_file_is_not_replicated(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, reads);
 }
 
-static void on_peer_read(struct rpc_pending *p ATTR_UNUSED, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_peer_read(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 }
 
 /* Replicas are made by reads.  Counting those would cause more replicas. */
-static void reads_by_workers_do_not_count_as_load(void **state ATTR_UNUSED)
+static void reads_by_workers_do_not_count_as_load(void **)
 {
 	const struct read_request req = { .id = N_FILES - 1,
 					  .len = KIB,
@@ -311,8 +309,7 @@ static void reads_by_workers_do_not_count_as_load(void **state ATTR_UNUSED)
 	assert_int_equal(copied(id), 0);
 }
 
-static void a_block_that_is_hot_again_is_replicated_again(
-	void **state ATTR_UNUSED)
+static void a_block_that_is_hot_again_is_replicated_again(void **)
 {
 	uint64_t id;
 
@@ -337,7 +334,7 @@ static bool stays(unsigned node, uint64_t id)
 
 /* Otherwise workers would fill up with replicas that the home worker no longer
  * tracks. */
-static void a_replica_of_a_pinned_file_is_not_pinned(void **state ATTR_UNUSED)
+static void a_replica_of_a_pinned_file_is_not_pinned(void **)
 {
 	uint64_t id;
 
@@ -387,7 +384,7 @@ static void ask_copy(uint64_t id, uint32_t block, bool spare)
 	assert_int_equal(reply.complete, !spare);
 }
 
-static void a_cold_block_does_not_evict_a_hot_one(void **state ATTR_UNUSED)
+static void a_cold_block_does_not_evict_a_hot_one(void **)
 {
 	uint64_t cold, hot, other;
 	struct reading r;
@@ -419,7 +416,7 @@ static void a_cold_block_does_not_evict_a_hot_one(void **state ATTR_UNUSED)
 }
 
 /* `fs setReplication --min` uses the same workers as hot replicas do. */
-static void a_required_replica_does_not_become_spare(void **state ATTR_UNUSED)
+static void a_required_replica_does_not_become_spare(void **)
 {
 	struct load_request req = { .copies = 2 };
 	struct store_file_state st;
@@ -436,7 +433,7 @@ static void a_required_replica_does_not_become_spare(void **state ATTR_UNUSED)
 	assert_int_equal(st.role, STORE_PRIMARY);
 }
 
-static void the_next_home_gets_the_first_replica(void **state ATTR_UNUSED)
+static void the_next_home_gets_the_first_replica(void **)
 {
 	const struct placement_worker all[] = { { 1, 0, f.capacity },
 						{ 2, 0, f.capacity },
@@ -464,7 +461,7 @@ static void the_next_home_gets_the_first_replica(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_single_worker_makes_no_replica(void **state ATTR_UNUSED)
+static void a_single_worker_makes_no_replica(void **)
 {
 	uint64_t id = file_at_home();
 

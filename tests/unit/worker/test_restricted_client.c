@@ -20,8 +20,7 @@ static struct {
 	bool gone; /* the leader no longer has any of the files */
 } t;
 
-static void serve_tickets(void *role ATTR_UNUSED, struct rpc_call *call,
-			  const void *request)
+static void serve_tickets(void *, struct rpc_call *call, const void *request)
 {
 	const struct tickets_request *req = request;
 	const size_t n = req->tickets.n;
@@ -106,7 +105,7 @@ static void open_with_ticket(uint64_t id)
 	assert_int_equal(read_through(t.client, id), SIZE);
 }
 
-static void missing_tickets_come_in_batches(void **state ATTR_UNUSED)
+static void missing_tickets_come_in_batches(void **)
 {
 	static struct test_read reads[50];
 
@@ -124,7 +123,7 @@ static void missing_tickets_come_in_batches(void **state ATTR_UNUSED)
 	}
 }
 
-static void read_ahead_gives_way_until_it_is_awaited(void **state ATTR_UNUSED)
+static void read_ahead_gives_way_until_it_is_awaited(void **)
 {
 	static struct test_read reads[8];
 
@@ -156,7 +155,7 @@ static void read_ahead_gives_way_until_it_is_awaited(void **state ATTR_UNUSED)
 		assert_int_equal(reads[i].n, SIZE);
 }
 
-static void the_leaders_refusal_is_the_error(void **state ATTR_UNUSED)
+static void the_leaders_refusal_is_the_error(void **)
 {
 	put_file(1, SIZE);
 	put_file(FORBIDDEN, SIZE);
@@ -165,8 +164,7 @@ static void the_leaders_refusal_is_the_error(void **state ATTR_UNUSED)
 	assert_int_equal(read_through(t.client, 1), -ESTALE);
 }
 
-static void a_read_waits_for_a_leader_only_for_a_ticket(
-	void **state ATTR_UNUSED)
+static void a_read_waits_for_a_leader_only_for_a_ticket(void **)
 {
 	static struct test_read waits, cancelled, too_long;
 
@@ -188,7 +186,7 @@ static void a_read_waits_for_a_leader_only_for_a_ticket(
 	assert_int_equal(cancelled.n, -ECANCELED);
 }
 
-static void closing_ends_the_wait_for_a_ticket(void **state ATTR_UNUSED)
+static void closing_ends_the_wait_for_a_ticket(void **)
 {
 	static struct test_read asked, queued;
 
@@ -204,7 +202,7 @@ static void closing_ends_the_wait_for_a_ticket(void **state ATTR_UNUSED)
 	assert_int_equal(queued.n, -ECANCELED);
 }
 
-static void a_retired_key_costs_one_call(void **state ATTR_UNUSED)
+static void a_retired_key_costs_one_call(void **)
 {
 	open_with_ticket(1);
 	set_ticket_keys("b");
@@ -213,7 +211,7 @@ static void a_retired_key_costs_one_call(void **state ATTR_UNUSED)
 	assert_int_equal(t.batches, 1);
 }
 
-static void a_removed_open_file_survives_a_rotation(void **state ATTR_UNUSED)
+static void a_removed_open_file_survives_a_rotation(void **)
 {
 	open_with_ticket(1);
 	t.gone = true;
@@ -225,7 +223,7 @@ static void a_removed_open_file_survives_a_rotation(void **state ATTR_UNUSED)
 	assert_int_equal(t.batches, 0);
 }
 
-static void an_open_file_gets_its_ticket_unasked(void **state ATTR_UNUSED)
+static void an_open_file_gets_its_ticket_unasked(void **)
 {
 	put_file(1, SIZE);
 	client_in_use(t.client, &(struct client_file){ 1, SIZE }, 1);
@@ -234,7 +232,7 @@ static void an_open_file_gets_its_ticket_unasked(void **state ATTR_UNUSED)
 	assert_int_equal(read_through(t.client, 1), SIZE);
 }
 
-static void twins_and_successors_have_the_tickets(void **state ATTR_UNUSED)
+static void twins_and_successors_have_the_tickets(void **)
 {
 	static uint64_t memory[1024];
 	struct client *twin;
@@ -306,14 +304,14 @@ static void stay_without_leader(void)
 	master_begin();
 }
 
-static void a_writer_fetches_its_tickets(void **state ATTR_UNUSED)
+static void a_writer_fetches_its_tickets(void **)
 {
 	put_file(1, SIZE);
 	append_and_compare(open_writer(), NULL);
 }
 
 /* Only the first call needs the base's ticket, so the others overtake it. */
-static void a_writer_does_not_spin_without_a_leader(void **state ATTR_UNUSED)
+static void a_writer_does_not_spin_without_a_leader(void **)
 {
 	struct writer *w = open_writer();
 
@@ -324,7 +322,7 @@ static void a_writer_does_not_spin_without_a_leader(void **state ATTR_UNUSED)
 	append_and_compare(w, stay_without_leader);
 }
 
-static void a_removed_files_writer_survives_a_rotation(void **state ATTR_UNUSED)
+static void a_removed_files_writer_survives_a_rotation(void **)
 {
 	struct writer *w = open_writer();
 

@@ -35,8 +35,7 @@ static void answer(struct rpc_call *call, const struct keep_request *req)
 		rpc_reply(call, &reply);
 }
 
-static void serve_keep(void *role ATTR_UNUSED, struct rpc_call *call,
-		       const void *request)
+static void serve_keep(void *, struct rpc_call *call, const void *request)
 {
 	master.calls++;
 	master.req = request;
@@ -103,13 +102,13 @@ static bool is_here(uint64_t draft)
 	return drafts_get(&f.nodes[0].worker->drafts, draft, &st);
 }
 
-static void no_call_is_made_without_drafts(void **state ATTR_UNUSED)
+static void no_call_is_made_without_drafts(void **)
 {
 	run(60000);
 	assert_int_equal(master.calls, 0);
 }
 
-static void a_hint_drops_nothing_by_itself(void **state ATTR_UNUSED)
+static void a_hint_drops_nothing_by_itself(void **)
 {
 	const uint64_t draft = DRAFT;
 	const struct drafts_spare_request req = { { &draft, 1 }, true };
@@ -128,7 +127,7 @@ static void a_hint_drops_nothing_by_itself(void **state ATTR_UNUSED)
 	assert_false(is_here(DRAFT));
 }
 
-static void a_reply_is_ignored_after_further_edits(void **state ATTR_UNUSED)
+static void a_reply_is_ignored_after_further_edits(void **)
 {
 	master.holds = true;
 	seal(DRAFT, 1);
@@ -140,7 +139,7 @@ static void a_reply_is_ignored_after_further_edits(void **state ATTR_UNUSED)
 	assert_true(is_here(DRAFT));
 }
 
-static void a_reply_is_ignored_if_the_draft_was_open(void **state ATTR_UNUSED)
+static void a_reply_is_ignored_if_the_draft_was_open(void **)
 {
 	master.holds = true;
 	seal(DRAFT, 1);
@@ -160,7 +159,7 @@ static void restart_in_cluster(uint8_t family)
 	node_start(0);
 }
 
-static void drafts_outlast_another_cluster(void **state ATTR_UNUSED)
+static void drafts_outlast_another_cluster(void **)
 {
 	const uint8_t ours = f.cluster[15];
 
@@ -175,13 +174,12 @@ static void drafts_outlast_another_cluster(void **state ATTR_UNUSED)
 	assert_true(is_here(DRAFT));
 }
 
-static void on_sealed(struct rpc_pending *p ATTR_UNUSED, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_sealed(struct rpc_pending *, int code, const void *)
 {
 	assert_int_equal(code, 0);
 }
 
-static void many_drafts_are_swept_less_often(void **state ATTR_UNUSED)
+static void many_drafts_are_swept_less_often(void **)
 {
 	enum { n = 5000 };
 	static struct rpc_pending calls[n];
@@ -228,7 +226,7 @@ static void write_and_fall_silent(bool disconnect)
 	n->client = rpc_client_new(f.loop, n->address, &f.identity);
 }
 
-static void a_dead_writer_keeps_only_what_it_may_commit(void **s ATTR_UNUSED)
+static void a_dead_writer_keeps_only_what_it_may_commit(void **)
 {
 	write_and_fall_silent(true);
 	run(DRAFT_OPEN_MS);
@@ -244,14 +242,14 @@ static void a_dead_writer_keeps_only_what_it_may_commit(void **s ATTR_UNUSED)
 	assert_true(is_here(EDITED_AFTER_SYNC));
 }
 
-static void a_paused_writer_keeps_everything(void **state ATTR_UNUSED)
+static void a_paused_writer_keeps_everything(void **)
 {
 	write_and_fall_silent(false);
 	run(DRAFT_SILENT_MS - 5000);
 	assert_true(is_here(REMOVED) && is_here(UNSYNCED) && is_here(SYNCED));
 }
 
-static void an_isolated_worker_blames_no_writer(void **state ATTR_UNUSED)
+static void an_isolated_worker_blames_no_writer(void **)
 {
 	write_and_fall_silent(true);
 	master_end();

@@ -19,8 +19,7 @@ enum { FILES = 12 };
 
 static char wanted[32], found[512];
 
-static int match(const char *path, const struct stat *st ATTR_UNUSED,
-		 int type ATTR_UNUSED, struct FTW *ftw)
+static int match(const char *path, const struct stat *, int, struct FTW *ftw)
 {
 	if (strncmp(path + ftw->base, wanted, strlen(wanted)) == 0)
 		snprintf(found, sizeof(found), "%s", path);
@@ -66,7 +65,7 @@ static void cache_all(void)
 	run(100);
 }
 
-static void it_is_fetched_again(void **state ATTR_UNUSED)
+static void it_is_fetched_again(void **)
 {
 	uint64_t id, before, round;
 
@@ -92,7 +91,7 @@ static void it_is_fetched_again(void **state ATTR_UNUSED)
 	assert_int_equal(fetches(), before);
 }
 
-static void it_is_refused_when_nobody_else_has_it(void **state ATTR_UNUSED)
+static void it_is_refused_when_nobody_else_has_it(void **)
 {
 	uint64_t id;
 
@@ -160,8 +159,7 @@ static void start_stream(uint64_t id)
 		assert_int_equal(read_some(id, at, MIB), MIB);
 }
 
-static void read_ahead_is_sent_from_the_store_with_checksums(
-	void **state ATTR_UNUSED)
+static void read_ahead_is_sent_from_the_store_with_checksums(void **)
 {
 	start_stream(1);
 	read_checked(1, 4 * MIB);
@@ -183,7 +181,7 @@ static void read_ahead_is_sent_from_the_store_with_checksums(
 	assert_int_equal(checked.sums, 0);
 }
 
-static void damaged_read_ahead_is_dropped_on_request(void **state ATTR_UNUSED)
+static void damaged_read_ahead_is_dropped_on_request(void **)
 {
 	start_stream(1);
 	flip(1, 5 * MIB + 7);
@@ -193,8 +191,7 @@ static void damaged_read_ahead_is_dropped_on_request(void **state ATTR_UNUSED)
 	assert_int_equal(store_present(f.nodes[0].store, 1, 5 * MIB, 1), 0);
 }
 
-static void read_ahead_that_has_left_the_store_is_sent_from_its_buffer(
-	void **state ATTR_UNUSED)
+static void read_ahead_that_has_left_the_store_is_sent_from_its_buffer(void **)
 {
 	start_stream(1);
 	store_drop(f.nodes[0].store, 1);
@@ -212,7 +209,7 @@ static void on_open(struct rpc_pending *p, int code, const void *reply)
 	opened = *(const struct open_reply *)reply;
 }
 
-static void it_is_not_granted_after_a_restart(void **state ATTR_UNUSED)
+static void it_is_not_granted_after_a_restart(void **)
 {
 	const uint64_t id = FILES - 1;
 	const struct open_request req = { .id = id, .grant = true };
@@ -245,7 +242,7 @@ static struct scrub_reply scrub(bool start, uint64_t rate)
 	return reply;
 }
 
-static void a_scrub_is_called_for_and_counted(void **state ATTR_UNUSED)
+static void a_scrub_is_called_for_and_counted(void **)
 {
 	uint64_t damaged = metric_value(METRIC_damaged_files);
 	uint64_t files = metric_value(METRIC_scrubbed_files);

@@ -26,7 +26,7 @@ static void report_in_use(uint64_t id)
 	assert_int_equal(CALL(release, &req, &reply), 0);
 }
 
-static void a_stale_version_stays_while_it_is_in_use(void **state ATTR_UNUSED)
+static void a_stale_version_stays_while_it_is_in_use(void **)
 {
 	const struct open_request open = { .id = 1 };
 	struct open_reply reply;
@@ -52,7 +52,7 @@ static void a_stale_version_stays_while_it_is_in_use(void **state ATTR_UNUSED)
 
 /* Like a dataset mountpoint, the client asks the worker which versions are
  * stale, and then reports those that it still uses. */
-static void a_stale_version_stays_for_a_polling_client(void **state ATTR_UNUSED)
+static void a_stale_version_stays_for_a_polling_client(void **)
 {
 	const uint64_t id = 1;
 	const struct stale_request call_explain = { 0 },
@@ -75,7 +75,7 @@ static void a_stale_version_stays_for_a_polling_client(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(id), 0);
 }
 
-static void a_stale_version_in_use_is_not_evicted(void **state ATTR_UNUSED)
+static void a_stale_version_in_use_is_not_evicted(void **)
 {
 	uint64_t id;
 
@@ -94,7 +94,7 @@ static void a_stale_version_in_use_is_not_evicted(void **state ATTR_UNUSED)
 }
 
 /* The cache is full, and its policy evicts no valid file for a plain read. */
-static void new_versions_evict_stale_ones_first(void **state ATTR_UNUSED)
+static void new_versions_evict_stale_ones_first(void **)
 {
 	const struct load_request load = { .id = 23 };
 	struct load_reply reply;
@@ -152,8 +152,7 @@ static void suspect_without_confirmation(uint64_t id)
 	assert_int_equal(read_some(id, 0, 10), 10);
 }
 
-static void a_version_not_confirmed_stale_can_be_opened(
-	void **state ATTR_UNUSED)
+static void a_version_not_confirmed_stale_can_be_opened(void **)
 {
 	f.same = true;
 	suspect_without_confirmation(1);

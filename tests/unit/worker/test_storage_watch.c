@@ -76,7 +76,7 @@ static void refuse(struct fake_ufs *ufs, unsigned n)
 	fake_ufs_fail(ufs, 0, n, -EACCES);
 }
 
-static void a_silent_storage_is_read_through_a_peer(void **s ATTR_UNUSED)
+static void a_silent_storage_is_read_through_a_peer(void **)
 {
 	uint64_t reads;
 
@@ -94,7 +94,7 @@ static void a_silent_storage_is_read_through_a_peer(void **s ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, reads);
 }
 
-static void another_peer_replaces_the_relay(void **s ATTR_UNUSED)
+static void another_peer_replaces_the_relay(void **)
 {
 	refuse(own, INT_MAX);
 	expect_read(1, 100, 0);
@@ -102,7 +102,7 @@ static void another_peer_replaces_the_relay(void **s ATTR_UNUSED)
 	expect_read(2, 1000, 0);
 }
 
-static void an_outage_adds_few_requests_and_no_wait(void **s ATTR_UNUSED)
+static void an_outage_adds_few_requests_and_no_wait(void **)
 {
 	refuse(own, INT_MAX);
 	refuse(f.ufs, INT_MAX);
@@ -116,7 +116,7 @@ static void an_outage_adds_few_requests_and_no_wait(void **s ATTR_UNUSED)
 	assert_false(has_fault());
 }
 
-static void a_file_that_all_are_refused_is_no_fault(void **s ATTR_UNUSED)
+static void a_file_that_all_are_refused_is_no_fault(void **)
 {
 	run(5000);
 	refuse(own, 3); /* the read, its retry with current keys, and a probe */
@@ -126,7 +126,7 @@ static void a_file_that_all_are_refused_is_no_fault(void **s ATTR_UNUSED)
 	assert_false(has_fault());
 }
 
-static void a_slow_storage_is_no_fault(void **s ATTR_UNUSED)
+static void a_slow_storage_is_no_fault(void **)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 6000, .max_ms = 6000 };
 

@@ -20,8 +20,7 @@ static ssize_t read_at(unsigned node, uint64_t id, struct err *err)
 	return r.code ? r.code : (ssize_t)r.n;
 }
 
-static void an_unpersisted_file_is_read_at_every_worker(
-	void **state ATTR_UNUSED)
+static void an_unpersisted_file_is_read_at_every_worker(void **)
 {
 	const struct load_request load = { .id = 2 };
 	struct load_reply loaded;
@@ -41,7 +40,7 @@ static void an_unpersisted_file_is_read_at_every_worker(
 	assert_int_equal(numbers()->reads, 0);
 }
 
-static void a_draft_is_copied_for_readers_only_if_it_stays(void **s ATTR_UNUSED)
+static void a_draft_is_copied_for_readers_only_if_it_stays(void **)
 {
 	write_unpersisted(0, 1, MIB, false);
 	write_unpersisted(0, 2, MIB, false);
@@ -54,7 +53,7 @@ static void a_draft_is_copied_for_readers_only_if_it_stays(void **s ATTR_UNUSED)
 	assert_int_equal(in_store(1), MIB);
 }
 
-static void a_missing_draft_causes_a_new_lookup(void **state ATTR_UNUSED)
+static void a_missing_draft_causes_a_new_lookup(void **)
 {
 	node_start(1);
 	write_unpersisted(1, 1, MIB, false);
@@ -70,8 +69,7 @@ static void a_missing_draft_causes_a_new_lookup(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->reads, 1);
 }
 
-static void readers_retry_while_the_draft_is_unreachable(
-	void **state ATTR_UNUSED)
+static void readers_retry_while_the_draft_is_unreachable(void **)
 {
 	struct err err;
 
@@ -102,7 +100,7 @@ static void rename_behind_the_worker(void)
 	open_file(1);
 }
 
-static void a_renamed_file_is_found_at_its_new_path(void **state ATTR_UNUSED)
+static void a_renamed_file_is_found_at_its_new_path(void **)
 {
 	rename_behind_the_worker();
 	f.files[1].path = NULL;
@@ -110,7 +108,7 @@ static void a_renamed_file_is_found_at_its_new_path(void **state ATTR_UNUSED)
 	assert_int_equal(f.suspected[1], 0);
 }
 
-static void a_file_that_is_being_moved_is_not_stale(void **state ATTR_UNUSED)
+static void a_file_that_is_being_moved_is_not_stale(void **)
 {
 	rename_behind_the_worker();
 	f.files[1].changing = true;

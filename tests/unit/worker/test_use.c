@@ -11,7 +11,7 @@
 static unsigned uses[N_FILES][USE_ONGOING + 1];
 
 void __wrap_use_note(struct reads *reads, const struct use *use);
-void __wrap_use_note(struct reads *reads ATTR_UNUSED, const struct use *use)
+void __wrap_use_note(struct reads *, const struct use *use)
 {
 	uses[use->file][use->kind]++;
 }
@@ -44,7 +44,7 @@ static void load(uint64_t id, uint64_t size)
 	assert_true(reply.complete);
 }
 
-static void opens_misses_and_hits_are_use(void **state ATTR_UNUSED)
+static void opens_misses_and_hits_are_use(void **)
 {
 	put_file(1, KIB);
 	assert_int_equal(open_file(1).report_ms, 3000);
@@ -53,7 +53,7 @@ static void opens_misses_and_hits_are_use(void **state ATTR_UNUSED)
 	assert_uses(1, 1, 2, 0);
 }
 
-static void reports_are_use(void **state ATTR_UNUSED)
+static void reports_are_use(void **)
 {
 	const uint64_t ids[] = { 1, 2, 3 };
 
@@ -65,7 +65,7 @@ static void reports_are_use(void **state ATTR_UNUSED)
 	assert_uses(3, 0, 0, 1);
 }
 
-static void loads_scrubs_and_peers_are_not_use(void **state ATTR_UNUSED)
+static void loads_scrubs_and_peers_are_not_use(void **)
 {
 	load(1, KIB);
 	store_scrub(f.nodes[0].store, 0);
@@ -77,8 +77,7 @@ static void loads_scrubs_and_peers_are_not_use(void **state ATTR_UNUSED)
 
 static void *mapping;
 
-static void map_granted(struct rpc_pending *p, int code,
-			const void *reply ATTR_UNUSED)
+static void map_granted(struct rpc_pending *p, int code, const void *)
 {
 	assert_int_equal(code, 0);
 	mapping = mmap(NULL, MIB, PROT_READ, MAP_SHARED, p->fd, 0);
@@ -86,7 +85,7 @@ static void map_granted(struct rpc_pending *p, int code,
 	close(p->fd);
 }
 
-static void a_mapping_is_use_until_it_ends(void **state ATTR_UNUSED)
+static void a_mapping_is_use_until_it_ends(void **)
 {
 	const struct open_request req = { .id = 1, .grant = true };
 	struct rpc_pending pending = { .fd = -1 };

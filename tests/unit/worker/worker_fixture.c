@@ -22,8 +22,7 @@ static const char *const masters[] = { MASTER, NULL };
 
 /* ---- the master ---- */
 
-static void serve_register(void *role ATTR_UNUSED, struct rpc_call *call,
-			   const void *request)
+static void serve_register(void *, struct rpc_call *call, const void *request)
 {
 	const struct register_worker_request *req = request;
 	struct register_worker_reply reply = {
@@ -52,8 +51,7 @@ static void count(unsigned *counts, const schema_u64_array *ids)
 			counts[ids->at[i]]++;
 }
 
-static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
-			    const void *request)
+static void serve_heartbeat(void *, struct rpc_call *call, const void *request)
 {
 	const struct heartbeat_request *req = request;
 	const struct heartbeat_reply reply = {
@@ -86,8 +84,7 @@ static void serve_heartbeat(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
-static void serve_workers(void *role ATTR_UNUSED, struct rpc_call *call,
-			  const void *request ATTR_UNUSED)
+static void serve_workers(void *, struct rpc_call *call, const void *)
 {
 	const unsigned n = N_WORKERS + f.absent_workers;
 	struct worker_info *infos = mem_array(n, sizeof(*infos));
@@ -123,8 +120,7 @@ static void serve_workers(void *role ATTR_UNUSED, struct rpc_call *call,
 	free(infos);
 }
 
-static void serve_mounts(void *role ATTR_UNUSED, struct rpc_call *call,
-			 const void *request)
+static void serve_mounts(void *, struct rpc_call *call, const void *request)
 {
 	const struct mounts_request *req = request;
 	const char *value = f.mount_option ? f.mount_option : "v";
@@ -201,8 +197,7 @@ static void serve_file(void *role, struct rpc_call *call, const void *request)
 	rpc_reply(call, &reply);
 }
 
-static void serve_suspect(void *role ATTR_UNUSED, struct rpc_call *call,
-			  const void *request)
+static void serve_suspect(void *, struct rpc_call *call, const void *request)
 {
 	const struct suspect_request *req = request;
 	const struct suspect_reply reply = { !f.same };
@@ -215,8 +210,7 @@ static void serve_suspect(void *role ATTR_UNUSED, struct rpc_call *call,
 }
 
 /* It leads whenever it is there. */
-static void serve_quorum(void *role ATTR_UNUSED, struct rpc_call *call,
-			 const void *request ATTR_UNUSED)
+static void serve_quorum(void *, struct rpc_call *call, const void *)
 {
 	const struct member_info members[] = {
 		{ .id = 1, .address = { MASTER, strlen(MASTER) } },
@@ -284,8 +278,7 @@ static uint64_t wall_ms(void)
 	return 1700000000000 + loop_now_ms(f.loop);
 }
 
-static void on_notice(void *owner ATTR_UNUSED, unsigned number,
-		      const void *notice)
+static void on_notice(void *, unsigned number, const void *notice)
 {
 	const struct let_go_notice *l = notice;
 	size_t i;
@@ -396,7 +389,7 @@ static void node_init(unsigned i)
 	snprintf(n->address, sizeof(n->address), "unix:/worker-%u", i);
 }
 
-int setup(void **state ATTR_UNUSED)
+int setup(void **)
 {
 	unsigned i;
 
@@ -423,7 +416,7 @@ int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-int teardown(void **state ATTR_UNUSED)
+int teardown(void **)
 {
 	unsigned i;
 

@@ -243,7 +243,7 @@ static int mount_wait_advance(struct mount_wait *w, struct keeper *k,
 	return 0;
 }
 
-static void keeper_on_tick(struct timer *t ATTR_UNUSED)
+static void keeper_on_tick(struct timer *)
 {
 }
 

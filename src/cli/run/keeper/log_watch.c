@@ -2,7 +2,6 @@
 #include "cli/run/keeper/log_watch.h"
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -186,7 +186,7 @@ char *summary_encode(const struct summary *s)
 {
 	struct text t = { 0 };
 
-	_Static_assert(JOB_S3_COUNTERS == 5, "encode and merge all counters");
+	static_assert(JOB_S3_COUNTERS == 5, "encode and merge all counters");
 	text_addf(&t,
 		  "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
 		  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64

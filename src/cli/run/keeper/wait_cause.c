@@ -1,8 +1,6 @@
 /* Implements wait_cause.h. */
 #include "cli/run/keeper/wait_cause.h"
 
-#include <stdbool.h>
-
 enum {
 	/* A wait is long from this length and this part of the job on. */
 	LONG_MS = 2000,

@@ -1,8 +1,6 @@
 /* Reads the options of a launcher that is the job's command. */
 #pragma once
 
-#include <stdbool.h>
-
 enum launcher_program {
 	PROGRAM_TORCHRUN,
 	PROGRAM_ACCELERATE, /* accelerate launch */

@@ -1,8 +1,6 @@
 /* What the launcher that has started this task says about the job. */
 #pragma once
 
-#include <stdbool.h>
-
 /* The texts are not validated.  Each is empty if the launcher lacks it. */
 struct launcher_facts {
 	const char *name; /* for messages; NULL if there is no launcher */

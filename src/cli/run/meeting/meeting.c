@@ -152,8 +152,7 @@ static void meeting_decide(void *arg, char **texts, unsigned nodes)
 	free(offers);
 }
 
-static void meeting_merge_settled(void *arg ATTR_UNUSED, char **texts,
-				  unsigned n)
+static void meeting_merge_settled(void *, char **texts, unsigned n)
 {
 	char text[SETTLED_TEXT_SIZE];
 	struct settled all = { 0 };
@@ -182,7 +181,7 @@ static int meeting_open_slots(struct meeting *m, struct err *err)
 	struct err own;
 	int rv;
 
-	_Static_assert(SETTLED_TEXT_SIZE < LINK_TEXT_MAX, "a list must fit");
+	static_assert(SETTLED_TEXT_SIZE < LINK_TEXT_MAX, "a list must fit");
 	if ((!m->slots.root && meeting_prepare_node(m, &own)) ||
 	    slots_await(&m->slots, &own))
 		round.failure = own.msg;
@@ -513,8 +512,7 @@ static bool meeting_are_namesakes(const char *a, const char *b)
 	       strcmp(a, b) != 0;
 }
 
-static void meeting_find_namesakes(void *arg ATTR_UNUSED, char **hosts,
-				   unsigned n)
+static void meeting_find_namesakes(void *, char **hosts, unsigned n)
 {
 	bool *has = mem_array(n, sizeof(*has));
 

@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cli/run/slots/slot_use.h"
 
 struct meeting_options {

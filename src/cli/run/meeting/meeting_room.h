@@ -14,8 +14,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "cli/run/meeting/launcher.h"
 #include "cli/run/meeting/room_watch.h"
 

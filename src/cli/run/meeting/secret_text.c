@@ -16,7 +16,7 @@
 /* It stands for a comment, so that offsets and line numbers stay valid. */
 #define COMMENT '\v'
 #define SPACES  " \t\v"
-#define WORD    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
+#define WORD "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_"
 
 static bool is_one_of(char c, const char *set)
 {

@@ -6,7 +6,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Whether all tasks of the step in SLURM_STEP_ID run this command. */

@@ -3,7 +3,6 @@
 #include "cli/run/mount/cgroup.h"
 
 #include <dirent.h>
-#include <stdbool.h>
 #include <string.h>
 #include <unistd.h>
 

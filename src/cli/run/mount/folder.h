@@ -2,8 +2,6 @@
  * path without symbolic links.  A mountpoint that hangs blocks no call. */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/err.h"
 #include "runtime/system/mountpoint.h"
 

@@ -32,12 +32,12 @@
 /* From version 2 on, the record continues with struct slot_use. */
 #define USE_FORMAT     "%" PRIx64 " %" PRIx64 "\n"
 #define STORAGE_FORMAT "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d\n"
-#define DRAFTS         "drafts-" /* begins the names of the worker's draft folders */
+#define DRAFTS "drafts-" /* begins the names of the worker's draft folders */
 
 enum { RECORD_MAX = 256 + 64 * RUN_STORAGES_MAX };
 
-_Static_assert(FORMAT_NEWEST == FORMAT_0_10 && SLOT_VERSION == 5,
-	       "a new format needs a new SLOT_VERSION");
+static_assert(FORMAT_NEWEST == FORMAT_0_10 && SLOT_VERSION == 5,
+	      "a new format needs a new SLOT_VERSION");
 
 uint64_t slot_mtime_ms(const struct stat *st)
 {

@@ -11,8 +11,6 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 /* For the files that a run creates until it has a slot.  `cache_dir` may be
  * NULL. */
 void headroom_for_slot(const char *cache_dir);

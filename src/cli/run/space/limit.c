@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -227,7 +228,8 @@ static bool limit_add(struct limit *l, struct map *largest, struct request *r,
 		return false;
 	if (r->bytes > before) {
 		map_put(largest, key, r);
-		l->sum += MIN(r->bytes - before, UINT64_MAX - l->sum);
+		if (ckd_add(&l->sum, l->sum, r->bytes - before))
+			l->sum = UINT64_MAX;
 	}
 	l->largest_of_all = MAX(l->largest_of_all, r->bytes);
 	if (raises_cap)

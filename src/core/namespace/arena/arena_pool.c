@@ -23,7 +23,7 @@ enum {
 	STEP_BLOCKS = 4096,
 };
 
-_Static_assert(SIZES == 64, "the bits of a block fit into one word");
+static_assert(SIZES == 64, "the bits of a block fit into one word");
 
 struct pool_extent {
 	uint32_t bitmap; /* ref; a set bit is a free unit */

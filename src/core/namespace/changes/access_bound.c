@@ -6,9 +6,9 @@
 #include "core/namespace/format.h"
 #include "core/namespace/tree/index.h"
 
-_Static_assert(OWN_LINKS_BELOW < 1 << BOUND_SHIFT &&
-		       BOUND_CLOSED <= UINT32_MAX >> BOUND_SHIFT,
-	       "a bound must fit above the other flags");
+static_assert(OWN_LINKS_BELOW < 1 << BOUND_SHIFT &&
+		      BOUND_CLOSED <= UINT32_MAX >> BOUND_SHIFT,
+	      "a bound must fit above the other flags");
 
 uint32_t bound_of_access(const struct mount *m, uint32_t mode, uint32_t uid,
 			 uint32_t gid)

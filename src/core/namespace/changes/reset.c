@@ -114,7 +114,7 @@ static void reset_dir(struct namespace *ns, uint32_t slot)
 	struct dir *d = dir_of(ns, slot);
 
 	known_dirs_drop(ns, slot);
-	d->flags &= (uint8_t) ~(DIR_SWEEPING | DIR_TIME_LISTED);
+	d->flags &= (uint8_t)~(DIR_SWEEPING | DIR_TIME_LISTED);
 	if (marks)
 		d->flags &= (uint8_t)~DIR_RESETTING;
 	else if (d->complete_ms)

@@ -7,8 +7,8 @@
 
 #include "core/namespace/conditions/condition.h"
 
-_Static_assert(SPILL_PATH_BYTES == PATH_BYTES_MAX + 1,
-	       "a spill path must fit into a persist operation");
+static_assert(SPILL_PATH_BYTES == PATH_BYTES_MAX + 1,
+	      "a spill path must fit into a persist operation");
 
 int spill_choose_dir(const struct namespace *ns, const struct inode_view *file,
 		     struct inode_view *dir)

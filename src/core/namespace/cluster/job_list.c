@@ -20,9 +20,9 @@ struct job_part {
 	unsigned char bytes[];
 };
 
-_Static_assert(sizeof(struct job_part) + PATH_LIST_PART_BYTES <=
-		       PATH_LIST_PART_ROOM,
-	       "a part fits its allocation");
+static_assert(sizeof(struct job_part) + PATH_LIST_PART_BYTES <=
+		      PATH_LIST_PART_ROOM,
+	      "a part fits its allocation");
 
 bool job_has_list(const struct job *j)
 {

@@ -215,12 +215,11 @@ struct writing {
 	uint32_t seen;        /* seen_table.c; 0: there was none */
 };
 
-_Static_assert(offsetof(struct writing, restored_made) ==
-		       offsetof(struct writing, upgraded) +
-			       9 * sizeof(uint32_t),
-	       "restored_made must keep the offset that it has in 0.9.0");
-_Static_assert(sizeof(struct writing) <= 384 << 10,
-	       "struct writing must keep the size class that it has in 0.2.0");
+static_assert(offsetof(struct writing, restored_made) ==
+		      offsetof(struct writing, upgraded) + 9 * sizeof(uint32_t),
+	      "restored_made must keep the offset that it has in 0.9.0");
+static_assert(sizeof(struct writing) <= 384 << 10,
+	      "struct writing must keep the size class that it has in 0.2.0");
 
 static inline struct writing *writing_of(const struct namespace *ns)
 {

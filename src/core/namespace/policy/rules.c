@@ -29,9 +29,9 @@
 	 GIVEN_WRITE_TYPE)
 #define TIERS_ALL (IN_MEMORY | IN_SSD | IN_HDD)
 
-_Static_assert(IN_MEMORY == 1 << TIER_MEMORY && IN_SSD == 1 << TIER_SSD &&
-		       IN_HDD == 1 << TIER_HDD,
-	       "a tier is a bit");
+static_assert(IN_MEMORY == 1 << TIER_MEMORY && IN_SSD == 1 << TIER_SSD &&
+		      IN_HDD == 1 << TIER_HDD,
+	      "a tier is a bit");
 
 /* Overrides `all` with the policies of a more specific path. */
 static void override_with(struct rule_values *all,

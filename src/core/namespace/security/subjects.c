@@ -10,6 +10,7 @@
 #include "core/namespace/security/subjects.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #define XXH_INLINE_ALL
@@ -190,7 +191,9 @@ static void subject_free(struct namespace *ns, struct stored_subject *s)
 
 static uint64_t add_ms(uint64_t a, uint64_t b)
 {
-	return a > UINT64_MAX - b ? UINT64_MAX : a + b;
+	uint64_t sum;
+
+	return ckd_add(&sum, a, b) ? UINT64_MAX : sum;
 }
 
 /* Keeps the subject while a certificate that is issued now can be accepted. */

@@ -9,6 +9,7 @@
 #include "core/namespace/security/users.h"
 
 #include <errno.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "core/namespace/tree/tree.h"
@@ -191,21 +192,22 @@ int token_apply(struct namespace *ns, const struct token_record *r,
 	struct stored_user *a = account_find(ns, r->user);
 	struct stored_token *t;
 	uint32_t *link;
+	uint64_t expires_ms;
 
 	if (r->deed < TOKEN_ISSUE || r->deed > TOKEN_CANCEL ||
-	    r->life_ms > UINT64_MAX - ns->now_ms)
+	    ckd_add(&expires_ms, ns->now_ms, r->life_ms))
 		return -EINVAL;
 	if (!a)
 		return -ENOENT;
 	if (r->deed == TOKEN_ISSUE)
-		return token_issue(ns, a, ns->now_ms + r->life_ms, res);
+		return token_issue(ns, a, expires_ms, res);
 	link = token_link(ns, a, r->number);
 	t = *link ? at_ref(ns, *link) : NULL;
 	if (!t || t->expires_ms <= ns->now_ms)
 		return -EKEYEXPIRED;
 	res->id = r->number;
 	if (r->deed == TOKEN_RENEW)
-		t->expires_ms = ns->now_ms + r->life_ms;
+		t->expires_ms = expires_ms;
 	else
 		token_free(ns, a, link);
 	return 0;

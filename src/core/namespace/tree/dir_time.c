@@ -42,7 +42,7 @@
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/index.h"
 
-#define MS (uint64_t) TIME_NS_MS
+#define MS (uint64_t)TIME_NS_MS
 
 /* This is part of the format.  One page of a listing has 900 entries even if
  * some of its keys are markers or cannot be shown. */

@@ -103,8 +103,8 @@ static void leave_chain(struct fetch *fetch)
 
 /* The home is silent.  If it may be waiting out a rate limit, stay with it, or
  * every worker in the chain would download the range. */
-static void on_mount(struct mount_wait *wait, struct open_mount *m,
-		     int code ATTR_UNUSED, const struct err *err ATTR_UNUSED)
+static void on_mount(struct mount_wait *wait, struct open_mount *m, int,
+		     const struct err *)
 {
 	struct fetch *fetch =
 		container_of(wait, struct fetch, broadcast.mount_wait);

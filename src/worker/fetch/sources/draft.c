@@ -105,8 +105,7 @@ int draft_source_note_loss(struct file *f, struct err *err)
 }
 
 static void remote_draft_on_loss_checked(struct file_wait *wait, int code,
-					 const struct err *lookup_err
-						 ATTR_UNUSED)
+					 const struct err *)
 {
 	struct draft_source *s =
 		container_of(wait, struct draft_source, loss_check);

@@ -246,8 +246,7 @@ static bool pool_source_may_wait(const struct pool_source *s)
 					      (uint64_t)WASTE_PART * WASTE_MS;
 }
 
-static void pool_source_on_read(struct store_req *req,
-				ssize_t result ATTR_UNUSED)
+static void pool_source_on_read(struct store_req *req, ssize_t)
 {
 	struct pool_source *s = container_of(req, struct pool_source, read.req);
 	const size_t found = s->read.found.head + s->read.found.tail;

@@ -41,7 +41,7 @@ static void on_relayed(struct rpc_pending *p, int code, const void *reply);
 static void on_rerouted(struct storage_use *use);
 static void storage_source_done(struct fetch *fetch, int code);
 
-static bool storage_source_choose(struct fetch *fetch ATTR_UNUSED)
+static bool storage_source_choose(struct fetch *)
 {
 	return true;
 }

@@ -46,9 +46,8 @@ bool api_request_is_abandoned(const struct api_request *req)
 	return req->over;
 }
 
-void api_respond_stream(struct api_request *req, unsigned status,
-			const char *type ATTR_UNUSED, uint64_t len,
-			struct api_body_source *source)
+void api_respond_stream(struct api_request *req, unsigned status, const char *,
+			uint64_t len, struct api_body_source *source)
 {
 	assert_int_equal(req->status, 0);
 	req->status = status;
@@ -58,11 +57,8 @@ void api_respond_stream(struct api_request *req, unsigned status,
 		source->ended(source);
 }
 
-void api_respond_file(struct api_request *req ATTR_UNUSED,
-		      unsigned status ATTR_UNUSED, const char *type ATTR_UNUSED,
-		      int fd ATTR_UNUSED, uint64_t offset ATTR_UNUSED,
-		      uint64_t len ATTR_UNUSED,
-		      struct api_body_source *source ATTR_UNUSED)
+void api_respond_file(struct api_request *, unsigned, const char *, int,
+		      uint64_t, uint64_t, struct api_body_source *)
 {
 	fail_msg("unexpected sendfile: the tests provide no grants");
 }

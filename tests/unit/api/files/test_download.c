@@ -35,14 +35,12 @@ static struct fixture {
 	type __wrap_##name(__VA_ARGS__); \
 	type __wrap_##name(__VA_ARGS__)
 
-WRAP(bool, client_grant_open, struct client *c ATTR_UNUSED,
-     uint64_t id ATTR_UNUSED)
+WRAP(bool, client_grant_open, struct client *, uint64_t)
 {
 	return false;
 }
 
-WRAP(void *, client_grant_get, struct client *c ATTR_UNUSED,
-     uint64_t id ATTR_UNUSED)
+WRAP(void *, client_grant_get, struct client *, uint64_t)
 {
 	return NULL;
 }
@@ -54,14 +52,14 @@ static void on_opened(struct task *t)
 	open->done(open, f.open_code);
 }
 
-WRAP(void, client_open, struct client *c ATTR_UNUSED, struct client_open *open,
+WRAP(void, client_open, struct client *, struct client_open *open,
      client_open_fn done)
 {
 	open->done = done;
 	loop_post(f.api.loop, &open->task, on_opened);
 }
 
-WRAP(void, client_read, struct client *c ATTR_UNUSED, struct client_read *read,
+WRAP(void, client_read, struct client *, struct client_read *read,
      client_read_fn done)
 {
 	read->done = done;
@@ -75,24 +73,24 @@ WRAP(void, client_read_cancel, struct client_read *read)
 	read->err.code = -ECANCELED;
 }
 
-WRAP(uint64_t, client_in_use_ms, const struct client *c ATTR_UNUSED)
+WRAP(uint64_t, client_in_use_ms, const struct client *)
 {
 	return CLIENT_IN_USE_MS;
 }
 
-WRAP(void, client_in_use, struct client *c ATTR_UNUSED,
-     const struct client_file *files, size_t n)
+WRAP(void, client_in_use, struct client *, const struct client_file *files,
+     size_t n)
 {
 	f.in_use += n && files[0].id == ID;
 }
 
-static void on_master(struct task *t ATTR_UNUSED)
+static void on_master(struct task *)
 {
 	f.call_done(f.call, f.master_knows ? -ESTALE : 0, NULL);
 }
 
-WRAP(void, client_run, struct client *c ATTR_UNUSED, struct cluster_call *call,
-     struct client_operation operation ATTR_UNUSED, cluster_done_fn done)
+WRAP(void, client_run, struct client *, struct cluster_call *call,
+     struct client_operation, cluster_done_fn done)
 {
 	f.call = call;
 	f.call_done = done;
@@ -113,12 +111,12 @@ static void complete_last_read(int code)
 	read->done(read, code ? code : (ssize_t)read->len);
 }
 
-static void on_begins(struct api_request *req ATTR_UNUSED)
+static void on_begins(struct api_request *)
 {
 	f.begun++;
 }
 
-static void on_failed(struct api_request *req ATTR_UNUSED, int code)
+static void on_failed(struct api_request *, int code)
 {
 	assert_int_equal(f.failed, 0);
 	f.failed = code;
@@ -165,7 +163,7 @@ static void hang_up(struct api_request *req)
 		req->source->ended(req->source);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	memset(&f, 0, sizeof(f));
 	f.api = (struct api){ .loop = sim_new(), .files = &f.files };
@@ -178,7 +176,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	while (f.n_reads) {
 		assert_int_equal(f.reads[f.n_reads - 1]->err.code, -ECANCELED);
@@ -192,7 +190,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void parts_are_sent_in_order(void **state ATTR_UNUSED)
+static void parts_are_sent_in_order(void **)
 {
 	const uint64_t offset = 12345, len = 9 * MIB + 77;
 
@@ -205,7 +203,7 @@ static void parts_are_sent_in_order(void **state ATTR_UNUSED)
 	hang_up(&f.req.base);
 }
 
-static void a_head_reads_nothing(void **state ATTR_UNUSED)
+static void a_head_reads_nothing(void **)
 {
 	f.req.base.head.method = "HEAD";
 	start(&f.req.base, 0, LENGTH);
@@ -214,7 +212,7 @@ static void a_head_reads_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(f.asked, 0);
 }
 
-static void an_early_disconnect_wastes_few_reads(void **state ATTR_UNUSED)
+static void an_early_disconnect_wastes_few_reads(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 4096);
@@ -222,7 +220,7 @@ static void an_early_disconnect_wastes_few_reads(void **state ATTR_UNUSED)
 	assert_in_range(f.asked, 4096, MIB / 2);
 }
 
-static void read_ahead_is_limited(void **state ATTR_UNUSED)
+static void read_ahead_is_limited(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 12 * MIB);
@@ -230,7 +228,7 @@ static void read_ahead_is_limited(void **state ATTR_UNUSED)
 	hang_up(&f.req.base);
 }
 
-static void downloads_share_a_memory_limit(void **state ATTR_UNUSED)
+static void downloads_share_a_memory_limit(void **)
 {
 	static struct fake_request req[MANY];
 	size_t i;
@@ -250,7 +248,7 @@ static void downloads_share_a_memory_limit(void **state ATTR_UNUSED)
 		fake_request_close(&req[i]);
 }
 
-static void a_failed_open_is_left_to_the_caller(void **state ATTR_UNUSED)
+static void a_failed_open_is_left_to_the_caller(void **)
 {
 	f.open_code = -ESTALE;
 	f.master_knows = true;
@@ -259,7 +257,7 @@ static void a_failed_open_is_left_to_the_caller(void **state ATTR_UNUSED)
 	assert_int_equal(f.begun + f.req.base.status + f.asked, 0);
 }
 
-static void a_stale_version_waits_for_the_master(void **state ATTR_UNUSED)
+static void a_stale_version_waits_for_the_master(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	complete_last_read(ERR_CHANGED);
@@ -271,7 +269,7 @@ static void a_stale_version_waits_for_the_master(void **state ATTR_UNUSED)
 	assert_int_equal(f.begun + f.req.base.status, 0);
 }
 
-static void the_wait_for_the_master_times_out(void **state ATTR_UNUSED)
+static void the_wait_for_the_master_times_out(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	complete_last_read(ERR_CHANGED);
@@ -279,7 +277,7 @@ static void the_wait_for_the_master_times_out(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, -ESTALE);
 }
 
-static void a_later_failure_aborts_the_response(void **state ATTR_UNUSED)
+static void a_later_failure_aborts_the_response(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 5 * MIB);
@@ -290,14 +288,14 @@ static void a_later_failure_aborts_the_response(void **state ATTR_UNUSED)
 	hang_up(&f.req.base);
 }
 
-static void a_short_read_is_a_failure(void **state ATTR_UNUSED)
+static void a_short_read_is_a_failure(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	complete_last_read(100);
 	assert_int_equal(f.failed, -EIO);
 }
 
-static void the_file_is_reported_as_in_use(void **state ATTR_UNUSED)
+static void the_file_is_reported_as_in_use(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 100);
@@ -308,7 +306,7 @@ static void the_file_is_reported_as_in_use(void **state ATTR_UNUSED)
 	assert_int_equal(f.in_use, 3);
 }
 
-static void a_disconnect_cancels_a_stalled_read(void **state ATTR_UNUSED)
+static void a_disconnect_cancels_a_stalled_read(void **)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, HTTP_PIECE);

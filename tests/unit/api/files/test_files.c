@@ -73,8 +73,7 @@ static uint64_t await(void)
 	return ms;
 }
 
-static void on_done(struct cluster_call *call ATTR_UNUSED, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_done(struct cluster_call *, int code, const void *)
 {
 	finish(code);
 }
@@ -124,7 +123,7 @@ static void mount_bucket(const char *interval)
 		.path = "/data", .uri = URI, .options = { &o, !!interval } }));
 }
 
-static void on_found(struct api_request *req ATTR_UNUSED, int code,
+static void on_found(struct api_request *, int code,
 		     const struct files_found *found)
 {
 	f.found = *found;
@@ -151,7 +150,7 @@ static int find_place(const struct user *user, const char *path)
 						  .parent_access = W_OK });
 }
 
-static void on_page(struct api_request *req ATTR_UNUSED, int code,
+static void on_page(struct api_request *, int code,
 		    const struct list_reply *page)
 {
 	char *to = f.text;
@@ -172,7 +171,7 @@ static const char *list(const char *after, uint32_t limit)
 	return f.code ? err_text(f.code) : f.text;
 }
 
-static void on_xattrs(struct api_request *req ATTR_UNUSED, int code,
+static void on_xattrs(struct api_request *, int code,
 		      const schema_xattr_array *xattrs, void *name)
 {
 	const struct xattr *x = code ? NULL : files_xattr(xattrs, name);
@@ -203,7 +202,7 @@ static struct client *new_client(void)
 	return client_new(f.api.loop, &o);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .api.loop = sim_new(), .env.dir = "/" };
 	f.net = sim_net_new(1);
@@ -223,12 +222,12 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void on_stopped(void *api ATTR_UNUSED)
+static void on_stopped(void *)
 {
 	finish(0);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	files_stop(f.api.files, on_stopped);
 	await();
@@ -249,7 +248,7 @@ static int teardown(void **state ATTR_UNUSED)
 
 /* ---- The metadata cache. ---- */
 
-static void a_warm_path_costs_no_call(void **state ATTR_UNUSED)
+static void a_warm_path_costs_no_call(void **)
 {
 	struct ufs_stat st;
 
@@ -284,7 +283,7 @@ static void leave_second_loop(struct api *second)
 	files_free(second->files);
 }
 
-static void loops_share_the_cache_and_its_leases(void **state ATTR_UNUSED)
+static void loops_share_the_cache_and_its_leases(void **)
 {
 	struct api second;
 
@@ -300,8 +299,7 @@ static void loops_share_the_cache_and_its_leases(void **state ATTR_UNUSED)
 }
 
 /* The next leader has not been told of the lease of such a reply. */
-static void a_reply_from_before_a_failover_is_not_cached(
-	void **state ATTR_UNUSED)
+static void a_reply_from_before_a_failover_is_not_cached(void **)
 {
 	const schema_bytes name = { "late", 4 };
 	struct lookup_reply reply = { .change = 1, .leased = INT64_MAX };
@@ -324,7 +322,7 @@ static void a_reply_from_before_a_failover_is_not_cached(
 	leave_second_loop(&second);
 }
 
-static void acknowledged_changes_are_visible(void **state ATTR_UNUSED)
+static void acknowledged_changes_are_visible(void **)
 {
 	assert_int_equal(find(&bob, "/d/e/f", R_OK), 0);
 	set_mode("d/e/f", 0600);
@@ -338,7 +336,7 @@ static void acknowledged_changes_are_visible(void **state ATTR_UNUSED)
 	assert_int_equal(find(&bob, "/d/g/f", 0), -ENOENT);
 }
 
-static void a_change_of_the_root_is_visible(void **state ATTR_UNUSED)
+static void a_change_of_the_root_is_visible(void **)
 {
 	assert_int_equal(find(&bob, "/d", 0), 0);
 	set_mode("", 0700);
@@ -346,8 +344,7 @@ static void a_change_of_the_root_is_visible(void **state ATTR_UNUSED)
 	assert_string_equal(f.req.base.denial.path, "/");
 }
 
-static void extended_attributes_are_kept_until_they_change(
-	void **state ATTR_UNUSED)
+static void extended_attributes_are_kept_until_they_change(void **)
 {
 	assert_string_equal(tag_of("/d/e/f"), "");
 	assert_false(f.asked);
@@ -359,7 +356,7 @@ static void extended_attributes_are_kept_until_they_change(
 	assert_string_equal(tag_of("/d/e/f"), "two");
 }
 
-static void the_sync_interval_is_honoured(void **state ATTR_UNUSED)
+static void the_sync_interval_is_honoured(void **)
 {
 	fake_ufs_put(f.bucket, "a", 5);
 	mount_bucket("0");
@@ -380,7 +377,7 @@ static void the_sync_interval_is_honoured(void **state ATTR_UNUSED)
 
 /* ---- Paths. ---- */
 
-static void a_missing_path_yields_its_nearest_ancestor(void **state ATTR_UNUSED)
+static void a_missing_path_yields_its_nearest_ancestor(void **)
 {
 	assert_int_equal(find_place(&ann, "/d/e/x/y"), -ENOENT);
 	assert_string_equal(f.found.rest, "x/y");
@@ -394,7 +391,7 @@ static void a_missing_path_yields_its_nearest_ancestor(void **state ATTR_UNUSED)
 	assert_int_equal(f.found.parent.id, f.found.attr.id);
 }
 
-static void invalid_paths_are_refused(void **state ATTR_UNUSED)
+static void invalid_paths_are_refused(void **)
 {
 	char path[5000] = "/";
 
@@ -415,7 +412,7 @@ static void invalid_paths_are_refused(void **state ATTR_UNUSED)
 	assert_int_equal(find(&boss, path, 0), -ENAMETOOLONG);
 }
 
-static void links_are_followed_as_the_kernel_does(void **state ATTR_UNUSED)
+static void links_are_followed_as_the_kernel_does(void **)
 {
 	make_link("deep", "./d//e/");
 	make_link("d/e/self", ".");
@@ -441,7 +438,7 @@ static void links_are_followed_as_the_kernel_does(void **state ATTR_UNUSED)
 	assert_int_equal(find(&bob, "/d/up", R_OK), -EACCES);
 }
 
-static void links_cannot_bypass_path_restrictions(void **state ATTR_UNUSED)
+static void links_cannot_bypass_path_restrictions(void **)
 {
 	make(".acached-x", S_IFREG | 0644);
 	make_link("own", ".acached-x");
@@ -456,8 +453,7 @@ static void links_cannot_bypass_path_restrictions(void **state ATTR_UNUSED)
 	assert_int_equal(find(&boss, "/round", 0), -ELOOP);
 }
 
-static void a_target_with_a_final_slash_must_be_a_directory(
-	void **state ATTR_UNUSED)
+static void a_target_with_a_final_slash_must_be_a_directory(void **)
 {
 	make_link("slash", "d/e/f/");
 	make_link("dot", "d/e/f/.");
@@ -470,7 +466,7 @@ static void a_target_with_a_final_slash_must_be_a_directory(
 }
 
 /* The target and the rest of the path together are longer than PATH_MAX. */
-static void a_long_target_is_not_a_loop(void **state ATTR_UNUSED)
+static void a_long_target_is_not_a_loop(void **)
 {
 	char target[4096], *end = target;
 
@@ -484,7 +480,7 @@ static void a_long_target_is_not_a_loop(void **state ATTR_UNUSED)
 
 /* ---- Permissions. ---- */
 
-static void the_first_matching_class_decides(void **state ATTR_UNUSED)
+static void the_first_matching_class_decides(void **)
 {
 	const struct user eve = { "eve", 7, 7, .rights = USER_READ };
 
@@ -501,7 +497,7 @@ static void the_first_matching_class_decides(void **state ATTR_UNUSED)
 	assert_int_equal(find(&boss, "/d/e/f", R_OK | W_OK), 0);
 }
 
-static void rights_hold_for_uid_0_too(void **state ATTR_UNUSED)
+static void rights_hold_for_uid_0_too(void **)
 {
 	const struct user reader = { "r", .rights = USER_READ };
 	const struct user writer = { "w", .rights = USER_WRITE };
@@ -533,12 +529,12 @@ static void set_acl(const char *path, unsigned tag, uint32_t id,
 	set_xattr(path, ACL_ACCESS_NAME, &acl, sizeof(acl));
 }
 
-static void on_checked(struct api_request *req ATTR_UNUSED, int code)
+static void on_checked(struct api_request *, int code)
 {
 	finish(code);
 }
 
-static void an_acl_grants_and_refuses(void **state ATTR_UNUSED)
+static void an_acl_grants_and_refuses(void **)
 {
 	set_acl("d/e/f", ACL_USER, BOB, W_OK, 7);
 	assert_int_equal(find(&bob, "/d/e/f", W_OK), 0);
@@ -563,7 +559,7 @@ static void an_acl_grants_and_refuses(void **state ATTR_UNUSED)
 
 /* ---- Listings. ---- */
 
-static void a_listing_starts_after_any_name(void **state ATTR_UNUSED)
+static void a_listing_starts_after_any_name(void **)
 {
 	char after[400] = "";
 
@@ -585,7 +581,7 @@ static void a_listing_starts_after_any_name(void **state ATTR_UNUSED)
 	assert_false(f.asked);
 }
 
-static void a_listing_revalidates_once(void **state ATTR_UNUSED)
+static void a_listing_revalidates_once(void **)
 {
 	uint64_t lists;
 
@@ -619,7 +615,7 @@ static int find_internal(const char *path)
 		      (struct files_query){ .path = path, .internal = true });
 }
 
-static void uploads_are_hidden_and_old_ones_removed(void **state ATTR_UNUSED)
+static void uploads_are_hidden_and_old_ones_removed(void **)
 {
 	make_aged("d/.acached-other", S_IFREG, 25);
 	make_aged("d/.acached-upload-dir", S_IFDIR, 25);
@@ -634,8 +630,7 @@ static void uploads_are_hidden_and_old_ones_removed(void **state ATTR_UNUSED)
 	assert_int_equal(find_internal("/d/.acached-upload-young"), 0);
 }
 
-static void a_listing_ends_with_its_directory_or_client(
-	void **state ATTR_UNUSED)
+static void a_listing_ends_with_its_directory_or_client(void **)
 {
 	assert_int_equal(find(&boss, "/d/e", R_OK), 0);
 	f.req.base.over = true;

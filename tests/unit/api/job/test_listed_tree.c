@@ -68,7 +68,7 @@ static void expect_names(struct listed_tree *t, uint64_t dir, const char *after,
 	text_close(&names);
 }
 
-static void keys_form_a_tree_in_the_order_of_names(void **state ATTR_UNUSED)
+static void keys_form_a_tree_in_the_order_of_names(void **)
 {
 	static const char *const keys[] = { "a-b/x", "a.b",  "a/x", "a/y/z",
 					    "z",     "z/x",  "e/",  "f//g",
@@ -100,7 +100,7 @@ static void keys_form_a_tree_in_the_order_of_names(void **state ATTR_UNUSED)
 	listed_tree_close(&t);
 }
 
-static void overlapping_pages_are_merged(void **state ATTR_UNUSED)
+static void overlapping_pages_are_merged(void **)
 {
 	enum { STEP = 30, N = STEP * PAGE };
 	struct tree_listing l = { .after = "", .limit = N + 1 };
@@ -123,7 +123,7 @@ static void overlapping_pages_are_merged(void **state ATTR_UNUSED)
 	listed_tree_close(&t);
 }
 
-static void only_unused_keys_and_ids_are_forgotten(void **state ATTR_UNUSED)
+static void only_unused_keys_and_ids_are_forgotten(void **)
 {
 	enum { BYTES = 256 << 10, N = 100000 };
 	struct listed_tree t;

@@ -37,14 +37,13 @@ void __wrap_files_list(struct api_request *req, const struct attr *dir,
 		       const char *after, uint32_t limit, files_list_fn done);
 const char *__wrap_users_owner_name(struct users *users, uint32_t uid);
 
-void *__wrap_api_request_own(struct api_request *req ATTR_UNUSED, void *memory)
+void *__wrap_api_request_own(struct api_request *, void *memory)
 {
 	assert_true(f.n_owned < ARRAY_SIZE(f.owned));
 	return f.owned[f.n_owned++] = memory;
 }
 
-void __wrap_api_request_run(struct api_request *req,
-			    struct client_operation operation ATTR_UNUSED,
+void __wrap_api_request_run(struct api_request *req, struct client_operation,
 			    api_reply_fn done)
 {
 	static const struct mount_info mounts[] = {
@@ -59,8 +58,8 @@ void __wrap_api_request_run(struct api_request *req,
 	done(req, 0, &reply);
 }
 
-void __wrap_api_respond(struct api_request *req ATTR_UNUSED, unsigned status,
-			const char *type ATTR_UNUSED, char *body, size_t len)
+void __wrap_api_respond(struct api_request *, unsigned status, const char *,
+			char *body, size_t len)
 {
 	assert_int_equal(f.status, 0);
 	f.status = status;
@@ -83,16 +82,13 @@ void __wrap_files_find(struct api_request *req, const struct files_query *query,
 	done(req, code, &found);
 }
 
-void __wrap_files_list(struct api_request *req,
-		       const struct attr *dir ATTR_UNUSED,
-		       const char *after ATTR_UNUSED,
-		       uint32_t limit ATTR_UNUSED, files_list_fn done)
+void __wrap_files_list(struct api_request *req, const struct attr *,
+		       const char *, uint32_t, files_list_fn done)
 {
 	done(req, 0, &(struct list_reply){ 0 });
 }
 
-const char *__wrap_users_owner_name(struct users *users ATTR_UNUSED,
-				    uint32_t uid ATTR_UNUSED)
+const char *__wrap_users_owner_name(struct users *, uint32_t)
 {
 	return "ann";
 }
@@ -124,7 +120,7 @@ static unsigned list_buckets(int code)
 	return f.status;
 }
 
-static void all_mounts_are_listed(void **state ATTR_UNUSED)
+static void all_mounts_are_listed(void **)
 {
 	assert_int_equal(list_buckets(0), 200);
 	assert_non_null(strstr(f.body, "<Name>b</Name>"));
@@ -138,14 +134,12 @@ static void assert_hidden_by(int code)
 	assert_non_null(strstr(f.body, "<Name>c</Name>"));
 }
 
-static void a_mount_that_the_user_may_not_enter_is_hidden(
-	void **state ATTR_UNUSED)
+static void a_mount_that_the_user_may_not_enter_is_hidden(void **)
 {
 	assert_hidden_by(DENIED);
 }
 
-static void a_mount_that_is_gone_or_has_an_unusable_path_is_hidden(
-	void **state ATTR_UNUSED)
+static void a_mount_that_is_gone_or_has_an_unusable_path_is_hidden(void **)
 {
 	assert_hidden_by(-ENOENT);
 	assert_hidden_by(-ENOTDIR);
@@ -155,7 +149,7 @@ static void a_mount_that_is_gone_or_has_an_unusable_path_is_hidden(
 }
 
 /* The message names no path, because the user's access to it is unknown. */
-static void any_other_error_fails_the_request(void **state ATTR_UNUSED)
+static void any_other_error_fails_the_request(void **)
 {
 	assert_int_equal(list_buckets(-ETIMEDOUT), 503);
 	assert_non_null(strstr(f.body, err_text(-ETIMEDOUT)));

@@ -11,7 +11,7 @@
 #define BEFORE  "Thu, 23 May 2013 23:59:59 GMT"
 #define THEN    "Fri, 24 May 2013 00:00:00 GMT"
 
-static void etags_take_precedence_over_dates(void **state ATTR_UNUSED)
+static void etags_take_precedence_over_dates(void **)
 {
 	static const struct {
 		struct s3_conditions c;
@@ -42,7 +42,7 @@ static void etags_take_precedence_over_dates(void **state ATTR_UNUSED)
 	assert_false(s3_if_range_matches("W/" ETAG, ETAG, THEN_NS));
 }
 
-static void ranges_are_clamped_to_the_object(void **state ATTR_UNUSED)
+static void ranges_are_clamped_to_the_object(void **)
 {
 	static const struct {
 		const char *value;
@@ -79,7 +79,7 @@ static void ranges_are_clamped_to_the_object(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_part_is_found_among_runs(void **state ATTR_UNUSED)
+static void a_part_is_found_among_runs(void **)
 {
 	static const uint64_t places[][2] = {
 		{ 0, 8 }, { 8, 8 }, { 16, 5 }, { 21, 2 }, { 23, 2 }
@@ -94,7 +94,7 @@ static void a_part_is_found_among_runs(void **state ATTR_UNUSED)
 	}
 }
 
-static void dates_are_read_in_the_three_forms_of_http(void **state ATTR_UNUSED)
+static void dates_are_read_in_the_three_forms_of_http(void **)
 {
 	static const char *const forms[] = { THEN,
 					     "Friday, 24-May-13 00:00:00 GMT",

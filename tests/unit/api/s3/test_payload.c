@@ -38,8 +38,8 @@ static const char *field_of(void *fields, const char *name)
 	return NULL;
 }
 
-static bool is_signed(void *owner ATTR_UNUSED, bool trailers ATTR_UNUSED,
-		      const unsigned char *sha256, const char *signature)
+static bool is_signed(void *, bool, const unsigned char *sha256,
+		      const char *signature)
 {
 	struct s3_body_digest declared;
 
@@ -129,7 +129,7 @@ static char *signed_chunks(const char *ending)
 	return body;
 }
 
-static void a_plain_body_is_compared_with_its_hash(void **state ATTR_UNUSED)
+static void a_plain_body_is_compared_with_its_hash(void **)
 {
 	const char **nine = FIELDS("Content-Length", "9");
 
@@ -143,7 +143,7 @@ static void a_plain_body_is_compared_with_its_hash(void **state ATTR_UNUSED)
 	assert_verdict("IncompleteBody", S3_UNSIGNED_PAYLOAD, nine, "1234");
 }
 
-static void each_digest_has_its_known_value(void **state ATTR_UNUSED)
+static void each_digest_has_its_known_value(void **)
 {
 	static const char *const known[][2] = {
 		{ "Content-MD5", "JfnnlDI7RTiF9RgfG2JNCw==" },
@@ -168,7 +168,7 @@ static void each_digest_has_its_known_value(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_request_has_one_checksum(void **state ATTR_UNUSED)
+static void a_request_has_one_checksum(void **)
 {
 	assert_verdict("InvalidRequest", S3_UNSIGNED_PAYLOAD,
 		       FIELDS("x-amz-checksum-crc32",
@@ -179,7 +179,7 @@ static void a_request_has_one_checksum(void **state ATTR_UNUSED)
 		       IN_CHUNKS "\r\n");
 }
 
-static void oversized_bodies_are_refused(void **state ATTR_UNUSED)
+static void oversized_bodies_are_refused(void **)
 {
 	char body[102] = "";
 
@@ -194,8 +194,7 @@ static void oversized_bodies_are_refused(void **state ATTR_UNUSED)
 		       body);
 }
 
-static void a_declared_trailer_is_required_and_verified(
-	void **state ATTR_UNUSED)
+static void a_declared_trailer_is_required_and_verified(void **)
 {
 	assert_verdict("OK", UNSIGNED, WITH_TRAILER,
 		       IN_CHUNKS NINE_CRC32 "\r\n\r\n");
@@ -211,7 +210,7 @@ static void a_declared_trailer_is_required_and_verified(
 		       IN_CHUNKS NINE_CRC32 "\r\n\r\n");
 }
 
-static void chunks_of_a_wrong_form_are_refused(void **state ATTR_UNUSED)
+static void chunks_of_a_wrong_form_are_refused(void **)
 {
 	static const char *const wrong[] = {
 		"",
@@ -239,7 +238,7 @@ static void chunks_of_a_wrong_form_are_refused(void **state ATTR_UNUSED)
 	assert_verdict("IncompleteBody", UNSIGNED, nine, endless);
 }
 
-static void chunk_framing_is_never_stored_as_content(void **state ATTR_UNUSED)
+static void chunk_framing_is_never_stored_as_content(void **)
 {
 	assert_verdict("InvalidRequest", S3_UNSIGNED_PAYLOAD, WITH_TRAILER,
 		       IN_CHUNKS NINE_CRC32 "\r\n\r\n");
@@ -248,7 +247,7 @@ static void chunk_framing_is_never_stored_as_content(void **state ATTR_UNUSED)
 		       IN_CHUNKS "\r\n");
 }
 
-static void each_chunk_has_to_be_signed(void **state ATTR_UNUSED)
+static void each_chunk_has_to_be_signed(void **)
 {
 	char *body = signed_chunks("\r\n");
 
@@ -263,7 +262,7 @@ static void each_chunk_has_to_be_signed(void **state ATTR_UNUSED)
 		       IN_CHUNKS "\r\n");
 }
 
-static void signed_trailers_need_their_signature(void **state ATTR_UNUSED)
+static void signed_trailers_need_their_signature(void **)
 {
 	char ending[256];
 

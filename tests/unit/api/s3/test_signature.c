@@ -37,7 +37,7 @@ static void set(struct http_pair *p, const char *name, const char *value)
 		p[0] = p[1];
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	signer = s3_signer_new();
 	memset(fields, 0, sizeof(fields));
@@ -50,7 +50,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	s3_signer_free(signer);
 	return 0;
@@ -88,7 +88,7 @@ static enum s3_error check(int64_t later)
 		       : S3_SignatureDoesNotMatch;
 }
 
-static void a_signature_is_valid_for_fifteen_minutes(void **state ATTR_UNUSED)
+static void a_signature_is_valid_for_fifteen_minutes(void **)
 {
 	be_signed_get();
 	assert_int_equal(check(-900), S3_NO_ERROR);
@@ -99,7 +99,7 @@ static void a_signature_is_valid_for_fifteen_minutes(void **state ATTR_UNUSED)
 	assert_int_equal(check(901), S3_RequestTimeTooSkewed);
 }
 
-static void a_presigned_url_is_valid_until_it_expires(void **state ATTR_UNUSED)
+static void a_presigned_url_is_valid_until_it_expires(void **)
 {
 	be_presigned();
 	assert_int_equal(check(86400), S3_NO_ERROR);
@@ -114,7 +114,7 @@ static void a_presigned_url_is_valid_until_it_expires(void **state ATTR_UNUSED)
 	assert_int_equal(check(0), S3_AuthorizationQueryParametersError);
 }
 
-static void nothing_can_be_added_to_what_was_signed(void **state ATTR_UNUSED)
+static void nothing_can_be_added_to_what_was_signed(void **)
 {
 	be_signed_get();
 	set(fields, "User-Agent", "any");
@@ -132,7 +132,7 @@ static void nothing_can_be_added_to_what_was_signed(void **state ATTR_UNUSED)
 	assert_int_equal(check(0), S3_InvalidArgument);
 }
 
-static void malformed_signatures_get_specific_errors(void **state ATTR_UNUSED)
+static void malformed_signatures_get_specific_errors(void **)
 {
 	static const struct {
 		const char *authorization;
@@ -164,7 +164,7 @@ static void malformed_signatures_get_specific_errors(void **state ATTR_UNUSED)
 	}
 }
 
-static void only_a_body_requires_a_payload_hash(void **state ATTR_UNUSED)
+static void only_a_body_requires_a_payload_hash(void **)
 {
 	struct err err;
 
@@ -192,7 +192,7 @@ static bool verify_chunk(const char *trailer, size_t len, const char *signature)
 					 sha256, signature);
 }
 
-static void chunks_and_trailer_verify_only_in_order(void **state ATTR_UNUSED)
+static void chunks_and_trailer_verify_only_in_order(void **)
 {
 	static const char *const signatures[] = {
 		"b474d8862b1487a5145d686f57f013e54db672cee1c953b3010fb58501ef5a"

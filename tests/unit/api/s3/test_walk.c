@@ -199,7 +199,7 @@ static void random_marker(char to[KEY_SIZE])
 	random_word(to + len, pick(3) ? 0 : pick(3), true);
 }
 
-static void pages_are_those_of_the_sorted_keys(void **state ATTR_UNUSED)
+static void pages_are_those_of_the_sorted_keys(void **)
 {
 	char prefix[KEY_SIZE], delimiter[4], after[KEY_SIZE];
 	struct s3_query q = { prefix, delimiter, after, 0 };
@@ -278,8 +278,7 @@ static void walk_large(struct s3_walk *w, struct s3_query q, size_t depth)
 			     w->key.len < depth * sizeof("part-000-000.bin"));
 }
 
-static void a_page_costs_about_its_keys_wherever_it_begins(
-	void **state ATTR_UNUSED)
+static void a_page_costs_about_its_keys_wherever_it_begins(void **)
 {
 	struct s3_walk w;
 
@@ -296,7 +295,7 @@ static void a_page_costs_about_its_keys_wherever_it_begins(
 	s3_walk_close(&w);
 }
 
-static void the_keys_of_a_common_prefix_are_skipped(void **state ATTR_UNUSED)
+static void the_keys_of_a_common_prefix_are_skipped(void **)
 {
 	struct s3_walk w;
 
@@ -307,7 +306,7 @@ static void the_keys_of_a_common_prefix_are_skipped(void **state ATTR_UNUSED)
 	s3_walk_close(&w);
 }
 
-static void deep_and_wide_trees_take_bounded_memory(void **state ATTR_UNUSED)
+static void deep_and_wide_trees_take_bounded_memory(void **)
 {
 	struct s3_walk w;
 
@@ -317,7 +316,7 @@ static void deep_and_wide_trees_take_bounded_memory(void **state ATTR_UNUSED)
 	s3_walk_close(&w);
 }
 
-static void a_removed_directory_is_not_listed(void **state ATTR_UNUSED)
+static void a_removed_directory_is_not_listed(void **)
 {
 	struct s3_walk w;
 
@@ -330,7 +329,7 @@ static void a_removed_directory_is_not_listed(void **state ATTR_UNUSED)
 	s3_walk_close(&w);
 }
 
-static void a_page_ends_after_many_dangling_links(void **state ATTR_UNUSED)
+static void a_page_ends_after_many_dangling_links(void **)
 {
 	struct dirent link = { .attr.mode = S_IFLNK };
 	enum s3_walk_step step;

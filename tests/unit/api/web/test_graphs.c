@@ -6,7 +6,7 @@
 
 #include "api/web/page.h"
 
-static void missing_points_and_values_are_gaps(void **state ATTR_UNUSED)
+static void missing_points_and_values_are_gaps(void **)
 {
 	json_t *doc = json_loads(
 		"{\"history\": {\"start_ms\": 0, \"end_ms\": 80, "

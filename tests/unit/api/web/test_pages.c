@@ -25,7 +25,7 @@ static void assert_renders(const char *json, const char *template,
 	json_decref(doc);
 }
 
-static void every_format_escapes_markup(void **state ATTR_UNUSED)
+static void every_format_escapes_markup(void **)
 {
 	static const char *const formats[] = {
 		"{.}",      "{.:plain}", "{.:url}",     "{.:size}", "{.:time}",
@@ -43,8 +43,7 @@ static void every_format_escapes_markup(void **state ATTR_UNUSED)
 	assert_renders("\"&{a}\"", "{.:name}", "<bdi>&#38;{a}</bdi>");
 }
 
-static void names_are_escaped_in_text_and_exact_in_links(
-	void **state ATTR_UNUSED)
+static void names_are_escaped_in_text_and_exact_in_links(void **)
 {
 	const char *name = "\"/a\\n\\u202e\\ufffdff +\"";
 
@@ -52,7 +51,7 @@ static void names_are_escaped_in_text_and_exact_in_links(
 	assert_renders(name, "{.:url}", "/a%0A%E2%80%AE%FF%20%2B");
 }
 
-static void numbers_are_formatted_readably(void **state ATTR_UNUSED)
+static void numbers_are_formatted_readably(void **)
 {
 	assert_renders("{\"a\": {\"b\": 1234567}}",
 		       "{a.b} {a.b:plain} {a.b:size} {a.c} {c.d}",
@@ -64,7 +63,7 @@ static void numbers_are_formatted_readably(void **state ATTR_UNUSED)
 		       "1&nbsp;d 2&nbsp;h, 1970-01-02&nbsp;02:03:04");
 }
 
-static void each_kind_of_request_has_its_price(void **state ATTR_UNUSED)
+static void each_kind_of_request_has_its_price(void **)
 {
 	const struct config config = { .api_price_read = 1,
 				       .api_price_write = 10,
@@ -116,7 +115,7 @@ static json_t *a_thousand_workers(void)
 	return all;
 }
 
-static void unhealthy_workers_are_listed_first(void **state ATTR_UNUSED)
+static void unhealthy_workers_are_listed_first(void **)
 {
 	json_t *doc = json_pack("{s:o}", "workers", a_thousand_workers());
 	struct web_page some = { .doc = doc },
@@ -133,7 +132,7 @@ static void unhealthy_workers_are_listed_first(void **state ATTR_UNUSED)
 	json_decref(doc);
 }
 
-static void lost_workers_add_no_capacity(void **state ATTR_UNUSED)
+static void lost_workers_add_no_capacity(void **)
 {
 	const struct sample_numbers none = { { 0 } };
 	json_t *workers = a_thousand_workers(),
@@ -145,7 +144,7 @@ static void lost_workers_add_no_capacity(void **state ATTR_UNUSED)
 	json_decref(workers);
 }
 
-static void faults_name_no_path_to_ordinary_users(void **state ATTR_UNUSED)
+static void faults_name_no_path_to_ordinary_users(void **)
 {
 	static const char *const faults[] = {
 		"leader_unfit",    "worker_cut_off",    "pin_evicted",

@@ -9,7 +9,7 @@
 
 static struct acl_list lists[SCOPES];
 
-static const char *name_of(void *arg ATTR_UNUSED, bool group, uint32_t id)
+static const char *name_of(void *, bool group, uint32_t id)
 {
 	static char name[16];
 
@@ -17,8 +17,7 @@ static const char *name_of(void *arg ATTR_UNUSED, bool group, uint32_t id)
 	return name;
 }
 
-static bool id_of(void *arg ATTR_UNUSED, bool group, const char *name,
-		  uint32_t *id)
+static bool id_of(void *, bool group, const char *name, uint32_t *id)
 {
 	*id = (uint32_t)strtoul(name + 1, NULL, 10);
 	return name[0] == (group ? 'g' : 'u');
@@ -26,14 +25,14 @@ static bool id_of(void *arg ATTR_UNUSED, bool group, const char *name,
 
 static const struct acl_names names = { name_of, id_of, NULL };
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	acl_spec_of_mode(&lists[SCOPE_ACCESS], 0640);
 	lists[SCOPE_DEFAULT].len = 0;
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	for (enum acl_scope s = 0; s < SCOPES; s++)
 		assert_true((s == SCOPE_DEFAULT && !lists[s].len) ||
@@ -60,7 +59,7 @@ static void shows(uint32_t mode, const char *wanted)
 	text_close(&t);
 }
 
-static void the_mask_is_computed_unless_it_is_given(void **state ATTR_UNUSED)
+static void the_mask_is_computed_unless_it_is_given(void **)
 {
 	shows(0640, "");
 	assert_int_equal(edit(EDIT_MODIFY, "user:u2:-w-,user:u10:--x"), 0);
@@ -73,7 +72,7 @@ static void the_mask_is_computed_unless_it_is_given(void **state ATTR_UNUSED)
 	shows(0640, "");
 }
 
-static void a_default_acl_copies_missing_entries(void **state ATTR_UNUSED)
+static void a_default_acl_copies_missing_entries(void **)
 {
 	assert_int_equal(edit(EDIT_SET, "default:other::r--"), 0);
 	shows(0640, "default:user::rw-,default:group::r--,default:other::r--");
@@ -83,7 +82,7 @@ static void a_default_acl_copies_missing_entries(void **state ATTR_UNUSED)
 	shows(0400, "");
 }
 
-static void a_refused_edit_changes_nothing(void **state ATTR_UNUSED)
+static void a_refused_edit_changes_nothing(void **)
 {
 	static const char *const malformed[] = {
 		"user",          "default",       "default:",     "owner::rwx",
@@ -115,7 +114,7 @@ static int add_users(unsigned from, unsigned n)
 	return code;
 }
 
-static void a_list_has_1024_entries_at_most(void **state ATTR_UNUSED)
+static void a_list_has_1024_entries_at_most(void **)
 {
 	assert_int_equal(add_users(0, 3000), -EDOM);
 	assert_int_equal(add_users(0, 1020), 0);

@@ -51,7 +51,7 @@ static bool is_accepted(const char *raw, size_t len, struct delegation_token *t)
 	return good;
 }
 
-static void a_token_has_the_identifier_of_hdfs(void **state ATTR_UNUSED)
+static void a_token_has_the_identifier_of_hdfs(void **)
 {
 	static const char want[] = "\30\0\3bob\4yarn\3hue\177"
 				   "\x8b\x12\x34\x56\x78\x90\x8f\x80\1\40";
@@ -67,7 +67,7 @@ static void a_token_has_the_identifier_of_hdfs(void **state ATTR_UNUSED)
 	text_close(&raw);
 }
 
-static void no_byte_but_kind_and_service_can_change(void **state ATTR_UNUSED)
+static void no_byte_but_kind_and_service_can_change(void **)
 {
 	struct text raw = raw_token();
 	const size_t signed_len = raw.len - strlen("\1K\1S");
@@ -87,8 +87,7 @@ static void no_byte_but_kind_and_service_can_change(void **state ATTR_UNUSED)
 	text_close(&raw);
 }
 
-static void a_token_is_bound_to_cluster_secret_and_scope(
-	void **state ATTR_UNUSED)
+static void a_token_is_bound_to_cluster_secret_and_scope(void **)
 {
 	const uint8_t other[SECRET_KEY_LEN] = "of another";
 	const struct delegation_token t = example();
@@ -107,7 +106,7 @@ static void is_named(const char *principal, const char *want)
 	free(name);
 }
 
-static void only_principals_of_our_realm_have_names(void **state ATTR_UNUSED)
+static void only_principals_of_our_realm_have_names(void **)
 {
 	is_named("alice@OURS", "alice");
 	is_named("yarn/node7@OURS", "yarn");

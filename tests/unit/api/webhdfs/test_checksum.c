@@ -23,21 +23,21 @@ static void sum_is(size_t len, size_t piece, const char *algorithm,
 	assert_string_equal(t.bytes, bytes);
 }
 
-static void an_empty_file_has_an_algorithm_of_its_own(void **state ATTR_UNUSED)
+static void an_empty_file_has_an_algorithm_of_its_own(void **)
 {
 	sum_is(0, 512, "MD5-of-0MD5-of-0CRC32",
 	       "000000000000000000000000"
 	       "70bc8f4b72a86921468bf8e8441dce5100000000");
 }
 
-static void a_single_block_omits_the_block_size(void **state ATTR_UNUSED)
+static void a_single_block_omits_the_block_size(void **)
 {
 	sum_is(1024, 512, "MD5-of-0MD5-of-512CRC32C",
 	       "000002000000000000000000"
 	       "50ff11bcb16278c91f4d4bdfcbaa2bab00000000");
 }
 
-static void pieces_need_not_end_where_blocks_do(void **state ATTR_UNUSED)
+static void pieces_need_not_end_where_blocks_do(void **)
 {
 	for (size_t piece = 512; piece <= 5120; piece += 512)
 		sum_is(5000, piece, "MD5-of-2MD5-of-512CRC32C",

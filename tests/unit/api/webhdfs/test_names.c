@@ -31,7 +31,7 @@ static void assert_round_trip(const char *name)
 	text_close(&json);
 }
 
-static void every_name_is_valid_json_and_round_trips(void **state ATTR_UNUSED)
+static void every_name_is_valid_json_and_round_trips(void **)
 {
 	static const char bytes[] = R "3aef:\"\\\n\xff";
 	const unsigned n = sizeof(bytes) - 1;
@@ -55,7 +55,7 @@ static void path_is(const char *escaped, const char *wanted)
 	free(path);
 }
 
-static void a_path_loses_needless_slashes(void **state ATTR_UNUSED)
+static void a_path_loses_needless_slashes(void **)
 {
 	path_is("/", "/");
 	path_is("///", "/");
@@ -65,7 +65,7 @@ static void a_path_loses_needless_slashes(void **state ATTR_UNUSED)
 	path_is("/a/../b", NULL);
 }
 
-static void escapes_cannot_change_the_directory(void **state ATTR_UNUSED)
+static void escapes_cannot_change_the_directory(void **)
 {
 	path_is("/a" R "2fb", "/a" R "2fb");
 	path_is("/" R "2e" R "2e", "/" R "2e" R "2e");
@@ -73,7 +73,7 @@ static void escapes_cannot_change_the_directory(void **state ATTR_UNUSED)
 	path_is("/a" R "f", "/a" R "f");
 }
 
-static void noncanonical_escapes_stay_literal(void **state ATTR_UNUSED)
+static void noncanonical_escapes_stay_literal(void **)
 {
 	path_is("/" R "c3" R "a9", "/" R "c3" R "a9");
 	path_is("/" R "ef" R "bf" R "bd", "/" R "ef" R "bf" R "bd");
@@ -88,8 +88,7 @@ static void link_is(const char *link, const char *path, const char *wanted)
 	free(target);
 }
 
-static void link_targets_are_relative_to_their_directory(
-	void **state ATTR_UNUSED)
+static void link_targets_are_relative_to_their_directory(void **)
 {
 	link_is("/a/link", "/a/f", "f");
 	link_is("/a/b/link", "/a/bc/f", "../bc/f");

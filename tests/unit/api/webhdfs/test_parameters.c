@@ -11,14 +11,13 @@ static unsigned thrown;
 static void *owned;
 
 /* Stubs for the two functions that the parsers need from the gateway. */
-void webhdfs_throw(struct api_request *req ATTR_UNUSED,
-		   enum webhdfs_exception exception ATTR_UNUSED,
-		   const char *fmt ATTR_UNUSED, ...)
+void webhdfs_throw(struct api_request *, enum webhdfs_exception, const char *,
+		   ...)
 {
 	thrown++;
 }
 
-void *api_request_own(struct api_request *req ATTR_UNUSED, void *memory)
+void *api_request_own(struct api_request *, void *memory)
 {
 	free(owned);
 	return owned = memory;
@@ -31,7 +30,7 @@ static struct api_request *given(const char *value)
 	return &request;
 }
 
-static void empty_and_null_count_as_missing(void **state ATTR_UNUSED)
+static void empty_and_null_count_as_missing(void **)
 {
 	int64_t n = 7;
 	bool flag = true;
@@ -43,7 +42,7 @@ static void empty_and_null_count_as_missing(void **state ATTR_UNUSED)
 	assert_int_equal(n, 7);
 }
 
-static void a_number_is_whole_and_in_its_range(void **state ATTR_UNUSED)
+static void a_number_is_whole_and_in_its_range(void **)
 {
 	static const char *const wrong[] = {
 		"-1", "1x", " 1", "0x1", "-", "1.0", "9223372036854775808"
@@ -64,7 +63,7 @@ static void a_number_is_whole_and_in_its_range(void **state ATTR_UNUSED)
 	assert_false(webhdfs_octal(given("8"), "name", &mode));
 }
 
-static void keywords_are_case_insensitive(void **state ATTR_UNUSED)
+static void keywords_are_case_insensitive(void **)
 {
 	static const char *const words[] = { "A", "B", "C", NULL };
 	unsigned bits = 0;

@@ -15,7 +15,7 @@ static void written_is(enum xattr_encoding encoding, const char *wanted)
 	text_close(&t);
 }
 
-static void a_value_is_written_in_three_ways(void **state ATTR_UNUSED)
+static void a_value_is_written_in_three_ways(void **)
 {
 	written_is(ENCODING_HEX, "0x6869ff21");
 	written_is(ENCODING_BASE64, "0saGn/IQ==");
@@ -34,7 +34,7 @@ static void read_is(const char *text, const char *wanted, size_t len)
 	text_close(&t);
 }
 
-static void the_prefix_selects_the_decoding(void **state ATTR_UNUSED)
+static void the_prefix_selects_the_decoding(void **)
 {
 	read_is("0X00fF", "\0\xff", 2);
 	read_is("0sAP8=", "\0\xff", 2);

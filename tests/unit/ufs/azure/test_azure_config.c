@@ -19,12 +19,12 @@
 static struct azure_config config;
 static struct err err;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	return environment_clear();
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	azure_config_close(&config);
 	return 0;
@@ -48,7 +48,7 @@ static int load(const char *scheme, const char *root, const char *words)
 	return rv;
 }
 
-static void uris_lead_to_the_blob_service(void **state ATTR_UNUSED)
+static void uris_lead_to_the_blob_service(void **)
 {
 	static const char *const rows[][5] = {
 		{ "abfs", ROOT "//a/b.dfs.c//", "",
@@ -75,7 +75,7 @@ static void uris_lead_to_the_blob_service(void **state ATTR_UNUSED)
 	}
 }
 
-static void errors_do_not_reveal_secrets(void **state ATTR_UNUSED)
+static void errors_do_not_reveal_secrets(void **)
 {
 	static const char *const rows[][3] = {
 		{ "", "", "CONTAINER@ACCOUNT" },
@@ -117,8 +117,7 @@ static void check_auth(const char *root, const char *words,
 	assert_int_equal(config.credentials->auth, auth);
 }
 
-static void options_come_before_environment_and_machine(
-	void **state ATTR_UNUSED)
+static void options_come_before_environment_and_machine(void **)
 {
 	check_auth(ROOT, "", AZURE_MANAGED_IDENTITY);
 	assert_non_null(strstr(config.credentials->token_url,
@@ -141,7 +140,7 @@ static void options_come_before_environment_and_machine(
 			       "//login.chinacloudapi.cn/"));
 }
 
-static void the_sas_of_the_container_wins(void **state ATTR_UNUSED)
+static void the_sas_of_the_container_wins(void **)
 {
 	check_auth(
 		ROOT,
@@ -152,7 +151,7 @@ static void the_sas_of_the_container_wins(void **state ATTR_UNUSED)
 	assert_string_equal(config.credentials->secret, "sig=a%2Bb%3D");
 }
 
-static void secrets_may_have_bom_and_crlf(void **state ATTR_UNUSED)
+static void secrets_may_have_bom_and_crlf(void **)
 {
 	check_auth(ROOT,
 		   "azure.client-id=i azure.tenant=t "
@@ -173,7 +172,7 @@ static void check_place(const char *uri, const char *expected)
 	free(place);
 }
 
-static void connection_strings_choose_only_new_servers(void **state ATTR_UNUSED)
+static void connection_strings_choose_only_new_servers(void **)
 {
 	static const char *const rows[][3] = {
 		{ "\" accountname = acct ;\r\n "
@@ -226,7 +225,7 @@ static bool share_bytes(const char *one, const char *other)
 	return same;
 }
 
-static void aliases_name_the_same_storage(void **state ATTR_UNUSED)
+static void aliases_name_the_same_storage(void **)
 {
 	assert_true(share_bytes("gcs://b/100%", "gs://b/100%"));
 	assert_true(share_bytes("az://" ROOT, "abfs://" ROOT));

@@ -28,7 +28,7 @@ static const char page[] = "\xef\xbb\xbf" PAGE(
 	"<Blob><Name>d</Name>" SIZE("99999999999999999999") "</Blob>");
 /* clang-format on */
 
-static void a_page_is_read_and_sorted(void **state ATTR_UNUSED)
+static void a_page_is_read_and_sorted(void **)
 {
 	struct keys_listing l = { 0 };
 
@@ -47,7 +47,7 @@ static void a_page_is_read_and_sorted(void **state ATTR_UNUSED)
 	keys_listing_close(&l);
 }
 
-static void invalid_pages_are_rejected(void **state ATTR_UNUSED)
+static void invalid_pages_are_rejected(void **)
 {
 	static const char *const bad[] = {
 		"<html><Blobs/></html>",

@@ -44,7 +44,7 @@ static void mount_with(const char *key, const char *value)
 	mount_at("wasb://c@a.localhost", key, value);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct ufs_version version = { 1, "v" };
 
@@ -60,7 +60,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	ufs_azure.close(f.ufs);
 	http_fake_free(f.server);
@@ -80,7 +80,7 @@ static void answer(int status, const char *fields, const char *body,
 	free(raw);
 }
 
-static void on_done(struct ufs_req *req ATTR_UNUSED, ssize_t result)
+static void on_done(struct ufs_req *, ssize_t result)
 {
 	f.result = result;
 	loop_uv_stop(f.loop);
@@ -93,7 +93,7 @@ static ssize_t run(void (*op)(struct ufs *, struct ufs_req *, ufs_done_fn))
 	return f.result;
 }
 
-static void the_clock_of_the_storage_is_adopted_once(void **state ATTR_UNUSED)
+static void the_clock_of_the_storage_is_adopted_once(void **)
 {
 	mount_with("azure.key", "a2V5");
 	answer(403, "Date: Mon, 01 Jan 2001 10:30:00 GMT\r\n", "", 0);
@@ -111,7 +111,7 @@ static void on_progress(struct ufs_req *req, size_t n)
 	assert_memory_equal(req->buf, "abc", n);
 }
 
-static void md5_covers_a_resumed_read(void **state ATTR_UNUSED)
+static void md5_covers_a_resumed_read(void **)
 {
 	mount_with("azure.verify", "md5");
 	f.req.progress = on_progress;
@@ -123,7 +123,7 @@ static void md5_covers_a_resumed_read(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 4);
 }
 
-static void only_blob_not_found_gives_enoent(void **state ATTR_UNUSED)
+static void only_blob_not_found_gives_enoent(void **)
 {
 	mount_with("azure.attempts", "1");
 	answer(404, "", "", 0);
@@ -145,7 +145,7 @@ static void only_blob_not_found_gives_enoent(void **state ATTR_UNUSED)
 	assert_int_equal(run(ufs_azure.list), -ENOENT);
 }
 
-static void a_search_through_empty_pages_ends(void **state ATTR_UNUSED)
+static void a_search_through_empty_pages_ends(void **)
 {
 	static const char page[] = "<EnumerationResults><Blobs/><NextMarker>m"
 				   "</NextMarker></EnumerationResults>";
@@ -158,7 +158,7 @@ static void a_search_through_empty_pages_ends(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "&marker=m&"));
 }
 
-static void the_wait_for_a_token_is_cancelled(void **state ATTR_UNUSED)
+static void the_wait_for_a_token_is_cancelled(void **)
 {
 	mount_with("azure.metadata-endpoint", f.url);
 	ufs_azure.read(f.ufs, &f.req, on_done);
@@ -175,7 +175,7 @@ static void the_wait_for_a_token_is_cancelled(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.req.err.msg, "Storage Blob Data Reader"));
 }
 
-static void secondary_region_signs_as_primary(void **state ATTR_UNUSED)
+static void secondary_region_signs_as_primary(void **)
 {
 	mount_at("wasb://c@a-secondary.localhost", "azure.key", "a2V5");
 	answer(206, RANGE("0-2"), "abc", 0);
@@ -183,7 +183,7 @@ static void secondary_region_signs_as_primary(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "SharedKey a:"));
 }
 
-static void a_cancelled_stat_finds_no_directory(void **state ATTR_UNUSED)
+static void a_cancelled_stat_finds_no_directory(void **)
 {
 	mount_at("wasb://c@a.localhost/p", "azure.auth", "none");
 	f.req.path = "";

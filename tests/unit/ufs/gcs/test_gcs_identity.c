@@ -22,12 +22,12 @@ static struct fixture {
 	struct err err;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	return environment_clear();
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	gcs_identity_close(&f.id);
 	gcs_config_close(&f.config);
@@ -47,7 +47,7 @@ static int load(const char *root, const char *key, const char *value)
 	return gcs_identity_find(&f.id, &o, f.config.google, &f.err);
 }
 
-static void the_defaults_are_those_of_google(void **state ATTR_UNUSED)
+static void the_defaults_are_those_of_google(void **)
 {
 	assert_int_equal(load("b/p/q//", NULL, NULL), 0);
 	assert_string_equal(f.config.prefix, "p/q/");
@@ -67,7 +67,7 @@ static void the_defaults_are_those_of_google(void **state ATTR_UNUSED)
 	assert_null(f.id.metadata_url);
 }
 
-static void default_credentials_go_only_to_google(void **state ATTR_UNUSED)
+static void default_credentials_go_only_to_google(void **)
 {
 	static const char *const others[] = {
 		"http://storage.googleapis.com",
@@ -88,7 +88,7 @@ static void default_credentials_go_only_to_google(void **state ATTR_UNUSED)
 	assert_string_equal(f.config.endpoint, "http://127.0.0.1:9");
 }
 
-static void errors_do_not_reveal_secrets(void **state ATTR_UNUSED)
+static void errors_do_not_reveal_secrets(void **)
 {
 	static const char *const rows[][3] = {
 		{ "gs.endpoint", "https://me:hush@h", "gs.endpoint" },
@@ -120,13 +120,13 @@ static void errors_do_not_reveal_secrets(void **state ATTR_UNUSED)
 	assert_int_equal(load("b?x/p", NULL, NULL), -EINVAL);
 }
 
-static void credentials_may_have_bom_and_crlf(void **state ATTR_UNUSED)
+static void credentials_may_have_bom_and_crlf(void **)
 {
 	assert_int_equal(load("b", "gs.credentials", "\xef\xbb\xbf" USER "\r"),
 			 0);
 }
 
-static void credentials_override_hadoop_null_auth(void **state ATTR_UNUSED)
+static void credentials_override_hadoop_null_auth(void **)
 {
 	const struct ufs_option given[] = {
 		{ "fs.gs.auth.null.enable", "true" }, { "gs.credentials", USER }
@@ -141,7 +141,7 @@ static void credentials_override_hadoop_null_auth(void **state ATTR_UNUSED)
 		ufs_option_is_known(&ufs_gcs, "fs.gs.status.parallel.enable"));
 }
 
-static void tokens_require_tls(void **state ATTR_UNUSED)
+static void tokens_require_tls(void **)
 {
 	const struct ufs_option given[] = {
 		{ "gs.endpoint", "http://h.invalid" },
@@ -158,7 +158,7 @@ static void tokens_require_tls(void **state ATTR_UNUSED)
 			 -EINVAL);
 }
 
-static void requester_pays_follows_hadoop_options(void **state ATTR_UNUSED)
+static void requester_pays_follows_hadoop_options(void **)
 {
 	struct ufs_option given[] = {
 		{ "fs.gs.requester.pays.mode", "ENABLED" },
@@ -178,7 +178,7 @@ static void requester_pays_follows_hadoop_options(void **state ATTR_UNUSED)
 }
 
 /* Bucket names are global, so no login or project leads to other objects. */
-static void only_the_endpoint_is_in_the_place(void **state ATTR_UNUSED)
+static void only_the_endpoint_is_in_the_place(void **)
 {
 	const struct ufs_option given[] = { { "gs.credentials", USER },
 					    { "gs.multipart", "false" },

@@ -13,7 +13,7 @@
 #define ITEMS(items)   ",\"items\":[" items "]"
 #define ERROR(message) "{\"error\":{\"message\":\"" message "\"}}"
 
-static void an_object_has_size_time_and_generation(void **state ATTR_UNUSED)
+static void an_object_has_size_time_and_generation(void **)
 {
 	struct ufs_stat st;
 
@@ -27,7 +27,7 @@ static void an_object_has_size_time_and_generation(void **state ATTR_UNUSED)
 	assert_false(gcs_json_object("", "k", &st));
 }
 
-static void a_name_with_a_nul_is_not_cut(void **state ATTR_UNUSED)
+static void a_name_with_a_nul_is_not_cut(void **)
 {
 	static const char page[] = PAGE(ITEMS(
 		ITEM("a\\u0000b", "1")) ",\"prefixes\":[\"d/\",\"\\u0000/\"]");
@@ -40,7 +40,7 @@ static void a_name_with_a_nul_is_not_cut(void **state ATTR_UNUSED)
 	keys_listing_close(&l);
 }
 
-static void invalid_pages_are_rejected(void **state ATTR_UNUSED)
+static void invalid_pages_are_rejected(void **)
 {
 	static const char *const bad[] = {
 		"",
@@ -69,7 +69,7 @@ static void invalid_pages_are_rejected(void **state ATTR_UNUSED)
 	}
 }
 
-static void errors_map_to_codes_and_advice(void **state ATTR_UNUSED)
+static void errors_map_to_codes_and_advice(void **)
 {
 	static const struct {
 		const char *key, *body, *words;

@@ -34,12 +34,12 @@ static struct fixture {
 	ssize_t result;
 } f;
 
-static void on_progress(struct ufs_req *req ATTR_UNUSED, size_t n)
+static void on_progress(struct ufs_req *, size_t n)
 {
 	assert_memory_equal(f.buf, BYTES, n);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char url[64];
 	const struct ufs_option options[] = { { "gs.endpoint", url },
@@ -64,7 +64,7 @@ static int setup(void **state ATTR_UNUSED)
 	return ufs_open(&f.ufs, &env, "gs://b/p", NULL);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	f.ufs->ops->close(f.ufs);
 	http_fake_free(f.server);
@@ -89,7 +89,7 @@ static void respond(int status, const char *fields, const char *body)
 	respond_partly(status, fields, body, strlen(body));
 }
 
-static void on_done(struct ufs_req *req ATTR_UNUSED, ssize_t result)
+static void on_done(struct ufs_req *, ssize_t result)
 {
 	f.result = result;
 	loop_uv_stop(f.loop);
@@ -107,7 +107,7 @@ static bool asked(const char *text)
 	return strstr(http_fake_head(f.server), text) != NULL;
 }
 
-static void a_read_is_one_get_of_its_generation(void **state ATTR_UNUSED)
+static void a_read_is_one_get_of_its_generation(void **)
 {
 	respond(200, HASHED, BYTES);
 	assert_int_equal(run(ufs_gcs.read), 9);
@@ -124,7 +124,7 @@ static void a_read_is_one_get_of_its_generation(void **state ATTR_UNUSED)
 	assert_false(asked("ifGenerationMatch"));
 }
 
-static void crc32c_covers_a_resumed_read(void **state ATTR_UNUSED)
+static void crc32c_covers_a_resumed_read(void **)
 {
 	respond_partly(200, HASHED, "1x34", 9);
 	respond(206, OURS REST, "56789");
@@ -134,7 +134,7 @@ static void crc32c_covers_a_resumed_read(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 3);
 }
 
-static void a_read_of_any_version_keeps_the_first(void **state ATTR_UNUSED)
+static void a_read_of_any_version_keeps_the_first(void **)
 {
 	f.req.version = NULL;
 	respond_partly(200, OURS, "1234", 9);
@@ -142,7 +142,7 @@ static void a_read_of_any_version_keeps_the_first(void **state ATTR_UNUSED)
 	assert_int_equal(run(ufs_gcs.read), ERR_CHANGED);
 }
 
-static void gzip_may_come_in_chunks(void **state ATTR_UNUSED)
+static void gzip_may_come_in_chunks(void **)
 {
 	http_fake_answer(f.server,
 			 "HTTP/1.1 200 OK\r\n" GZIP "Content-Encoding: gzip\r\n"
@@ -153,7 +153,7 @@ static void gzip_may_come_in_chunks(void **state ATTR_UNUSED)
 	assert_int_equal(run(ufs_gcs.read), 9);
 }
 
-static void transcoded_data_is_rejected(void **state ATTR_UNUSED)
+static void transcoded_data_is_rejected(void **)
 {
 	static const char *const heads[] = {
 		GZIP,
@@ -171,7 +171,7 @@ static void transcoded_data_is_rejected(void **state ATTR_UNUSED)
 	}
 }
 
-static void metadata_confirms_a_range_past_the_end(void **state ATTR_UNUSED)
+static void metadata_confirms_a_range_past_the_end(void **)
 {
 	f.req.whole = false;
 	f.req.offset = 9;
@@ -193,7 +193,7 @@ static void metadata_confirms_a_range_past_the_end(void **state ATTR_UNUSED)
 	assert_int_equal(run(ufs_gcs.read), ERR_CHANGED);
 }
 
-static void a_directory_is_found_behind_empty_pages(void **state ATTR_UNUSED)
+static void a_directory_is_found_behind_empty_pages(void **)
 {
 	respond(403, "", "");
 	respond(200, "", EMPTY);

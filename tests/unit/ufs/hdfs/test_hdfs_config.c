@@ -17,14 +17,14 @@
 static char *dir;
 static struct text result;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	unsetenv("HADOOP_CONF_DIR");
 	dir = tempdir_make();
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	text_close(&result);
 	tempdir_remove(dir);
@@ -61,7 +61,7 @@ static const char *with(const char *scheme, const char *rest, const char *key,
 #define assert_refused(rest, key, value, words) \
 	assert_non_null(strstr(with("hdfs", rest, key, value), words))
 
-static void the_uri_alone_is_enough(void **state ATTR_UNUSED)
+static void the_uri_alone_is_enough(void **)
 {
 	assert_found("hdfs", "nn:8020//a//b/", "http://nn:9870 /a/b");
 	assert_found("hdfs", "[::1]:8020", "http://[::1]:9870 ");
@@ -75,8 +75,7 @@ static void the_uri_alone_is_enough(void **state ATTR_UNUSED)
 			    "http://a:9870 http://b:1 https://c/gw ");
 }
 
-static void site_files_of_another_cluster_set_only_the_port(
-	void **state ATTR_UNUSED)
+static void site_files_of_another_cluster_set_only_the_port(void **)
 {
 	site("core-site.xml", SITE(P("fs.defaultFS", "hdfs://nn:8020")));
 	site("hdfs-site.xml", SITE(P("dfs.namenode.http-address", "web:5")));
@@ -88,7 +87,7 @@ static void site_files_of_another_cluster_set_only_the_port(
 		"http://nn:6 ");
 }
 
-static void a_name_service_has_several_name_nodes(void **state ATTR_UNUSED)
+static void a_name_service_has_several_name_nodes(void **)
 {
 	/* clang-format off */
 	site("hdfs-site.xml", SITE(
@@ -108,7 +107,7 @@ static void a_name_service_has_several_name_nodes(void **state ATTR_UNUSED)
 		"dfs.namenode.https-address.lake.a does not specify a host");
 }
 
-static void files_are_read_as_hadoop_does(void **state ATTR_UNUSED)
+static void files_are_read_as_hadoop_does(void **)
 {
 	/* clang-format off */
 	site("core-site.xml", "\xef\xbb\xbf<?xml version='1.0'?>\r\n"
@@ -128,7 +127,7 @@ static void files_are_read_as_hadoop_does(void **state ATTR_UNUSED)
 	assert_found("hdfs", "x", "http://nn:8 ");
 }
 
-static void errors_name_the_mistake(void **state ATTR_UNUSED)
+static void errors_name_the_mistake(void **)
 {
 	assert_refused("/a", NULL, NULL, "fs.defaultFS");
 	assert_refused("me@nn/a", NULL, NULL, "hdfs.user");

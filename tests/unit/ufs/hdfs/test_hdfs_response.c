@@ -16,7 +16,7 @@ static json_t *file_status(json_int_t number)
 			 number);
 }
 
-static void the_longest_version_fits_and_is_read_back(void **state ATTR_UNUSED)
+static void the_longest_version_fits_and_is_read_back(void **)
 {
 	json_t *status = file_status(INT64_MAX);
 	struct ufs_version summed;
@@ -54,7 +54,7 @@ static bool is_page(const char *key, json_t *value, int remaining)
 	return sound;
 }
 
-static void an_invalid_entry_fails_its_page(void **state ATTR_UNUSED)
+static void an_invalid_entry_fails_its_page(void **)
 {
 	assert_true(is_page("fileId", json_null(), 0));
 	assert_true(is_page("type", json_string("DIRECTORY"), 5));
@@ -80,7 +80,7 @@ static bool is_private(const char *type, const char *permission, bool has_acl)
 	return !(acl_limited_mode(st.mode | 0777) & 077);
 }
 
-static void an_entry_is_private_unless_all_may_read(void **state ATTR_UNUSED)
+static void an_entry_is_private_unless_all_may_read(void **)
 {
 	assert_false(is_private("FILE", "644", false));
 	assert_false(is_private("DIRECTORY", "1777", false));
@@ -91,7 +91,7 @@ static void an_entry_is_private_unless_all_may_read(void **state ATTR_UNUSED)
 	assert_true(is_private("DIRECTORY", "744", false));
 }
 
-static void unrelated_json_is_rejected(void **state ATTR_UNUSED)
+static void unrelated_json_is_rejected(void **)
 {
 	json_t *others[] = {
 		NULL,
@@ -129,7 +129,7 @@ static enum hdfs_error thrown(const char *exception, const char *message)
 	return hdfs_error_parse(403, body, &err);
 }
 
-static void only_hdfs_exceptions_give_enoent(void **state ATTR_UNUSED)
+static void only_hdfs_exceptions_give_enoent(void **)
 {
 	assert_int_equal(thrown("FileNotFoundException", "/StandbyException"),
 			 HDFS_MISSING);
@@ -143,7 +143,7 @@ static void only_hdfs_exceptions_give_enoent(void **state ATTR_UNUSED)
 	assert_int_equal(err.code, -EIO);
 }
 
-static void messages_omit_stack_trace_and_token(void **state ATTR_UNUSED)
+static void messages_omit_stack_trace_and_token(void **)
 {
 	thrown("IOException", "broken\\n\\tat org.apache");
 	assert_string_equal(err.msg, "IOException: broken");

@@ -24,7 +24,7 @@ static void check(const char *data, size_t len, const char *host,
 	free(exact);
 }
 
-static void text_has_to_fit_into_a_url(void **state ATTR_UNUSED)
+static void text_has_to_fit_into_a_url(void **)
 {
 	check(" aB-_9=\r\n", 9, "n", "aB-_9");
 	check("a&op=b", 6, "n", "");
@@ -32,14 +32,14 @@ static void text_has_to_fit_into_a_url(void **state ATTR_UNUSED)
 	check("HDTS\1\2", 6, "n", "");
 }
 
-static void the_host_selects_among_several_tokens(void **state ATTR_UNUSED)
+static void the_host_selects_among_several_tokens(void **)
 {
 	check(three, sizeof(three) - 1, "n", "Av_-AXAESERGUwNuOjE");
 	check(three, sizeof(three) - 1, "l", "AWkBcARIREZTCWhhLWhkZnM6bA");
 	check(three, sizeof(three) - 1, "other", "");
 }
 
-static void a_damaged_file_is_refused(void **state ATTR_UNUSED)
+static void a_damaged_file_is_refused(void **)
 {
 	size_t len;
 

@@ -32,7 +32,7 @@ static unsigned count_closed(struct backlog *b, unsigned n, bool answers)
 	return closed;
 }
 
-static void a_slow_server_is_not_full(void **state ATTR_UNUSED)
+static void a_slow_server_is_not_full(void **)
 {
 	struct backlog b = { 0 };
 
@@ -45,7 +45,7 @@ static void a_slow_server_is_not_full(void **state ATTR_UNUSED)
 	assert_int_equal(backlog_patience_ms(&b), 6000);
 }
 
-static void a_long_silence_costs_few_connections(void **state ATTR_UNUSED)
+static void a_long_silence_costs_few_connections(void **)
 {
 	struct backlog b = { .kept = 200 };
 
@@ -53,7 +53,7 @@ static void a_long_silence_costs_few_connections(void **state ATTR_UNUSED)
 	assert_false(backlog_wants_idle(&b, 11000));
 }
 
-static void a_server_that_answers_needs_no_probe(void **state ATTR_UNUSED)
+static void a_server_that_answers_needs_no_probe(void **)
 {
 	struct backlog b = { .kept = 8, .answered_ms = NOW_MS };
 	struct backlog_request r = { .state = BACKLOG_NEW };
@@ -61,7 +61,7 @@ static void a_server_that_answers_needs_no_probe(void **state ATTR_UNUSED)
 	assert_false(backlog_note_silent(&b, &r, 0, 0, NOW_MS));
 }
 
-static void a_straggler_costs_one_connection(void **state ATTR_UNUSED)
+static void a_straggler_costs_one_connection(void **)
 {
 	struct backlog b = { .kept = 8 };
 
@@ -72,7 +72,7 @@ static void a_straggler_costs_one_connection(void **state ATTR_UNUSED)
 	assert_true(backlog_max_requests(&b, NOW_MS) > 256);
 }
 
-static void a_full_server_gets_few_new_connections(void **state ATTR_UNUSED)
+static void a_full_server_gets_few_new_connections(void **)
 {
 	struct backlog b = { .kept = 100 };
 

@@ -32,8 +32,7 @@ static struct fixture {
 	bool free_when_done;
 } f;
 
-static int make_question(void *owner ATTR_UNUSED, struct bearer_request *q,
-			 struct err *err ATTR_UNUSED)
+static int make_question(void *, struct bearer_request *q, struct err *)
 {
 	text_addf(&q->url, "http://me:hush@127.0.0.1:%d/token?key=hush",
 		  http_fake_port(f.issuer));
@@ -68,7 +67,7 @@ static void on_done(struct http_call *c, int rv)
 	loop_uv_stop(f.loop);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct http_call_ops ops = { .make = make,
 						  .on_error = judge };
@@ -94,7 +93,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	http_call_close(&f.callers[0].call);
 	http_call_close(&f.callers[1].call);
@@ -130,7 +129,7 @@ static bool got(const struct http_fake *who, const char *text)
 	return strstr(http_fake_head(who), text) != NULL;
 }
 
-static void calls_share_one_token(void **state ATTR_UNUSED)
+static void calls_share_one_token(void **)
 {
 	int i;
 
@@ -145,7 +144,7 @@ static void calls_share_one_token(void **state ATTR_UNUSED)
 	assert_true(got(f.server, "Authorization: Bearer first\r\n"));
 }
 
-static void a_refused_token_is_renewed_once(void **state ATTR_UNUSED)
+static void a_refused_token_is_renewed_once(void **)
 {
 	say(f.issuer, 200, FIRST);
 	say(f.issuer, 200, SECOND);
@@ -161,7 +160,7 @@ static void a_refused_token_is_renewed_once(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 4);
 }
 
-static void a_token_is_renewed_before_it_expires(void **state ATTR_UNUSED)
+static void a_token_is_renewed_before_it_expires(void **)
 {
 	const uint64_t limit_ms = loop_now_ms(f.loop) + 60000;
 
@@ -174,7 +173,7 @@ static void a_token_is_renewed_before_it_expires(void **state ATTR_UNUSED)
 	} while (!got(f.server, "Bearer second"));
 }
 
-static void token_exchange_survives_a_transient_error(void **state ATTR_UNUSED)
+static void token_exchange_survives_a_transient_error(void **)
 {
 	f.steps = 2;
 	say(f.issuer, 503, "");
@@ -186,7 +185,7 @@ static void token_exchange_survives_a_transient_error(void **state ATTR_UNUSED)
 	assert_true(got(f.server, "Bearer second"));
 }
 
-static void a_refusal_shows_no_secret(void **state ATTR_UNUSED)
+static void a_refusal_shows_no_secret(void **)
 {
 	const char *why = f.callers[1].call.err.msg;
 
@@ -198,7 +197,7 @@ static void a_refusal_shows_no_secret(void **state ATTR_UNUSED)
 	assert_null(strstr(why, "hush"));
 }
 
-static void an_invalid_token_is_not_sent(void **state ATTR_UNUSED)
+static void an_invalid_token_is_not_sent(void **)
 {
 	static const char *const bad[] = {
 		"",
@@ -215,7 +214,7 @@ static void an_invalid_token_is_not_sent(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 0);
 }
 
-static void a_waiting_call_can_be_cancelled(void **state ATTR_UNUSED)
+static void a_waiting_call_can_be_cancelled(void **)
 {
 	f.free_when_done = true;
 	f.running = 1;

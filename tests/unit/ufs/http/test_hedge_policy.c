@@ -23,7 +23,7 @@ static struct fixture {
 	uint64_t longest_ms;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .now_ms = 1000,
 			      .usual_ms = 30,
@@ -31,7 +31,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	return 0;
 }
@@ -108,7 +108,7 @@ static void a_tail_is_cut(void **state)
 	}
 }
 
-static void hedges_are_two_percent_plus_a_few(void **state ATTR_UNUSED)
+static void hedges_are_two_percent_plus_a_few(void **)
 {
 	f.tail_every = 20;
 	run(16, 600);
@@ -129,8 +129,7 @@ static void nothing_is_hedged_while_everything_is_slow(void **state)
 	}
 }
 
-static void nothing_is_hedged_while_the_storage_throttles(
-	void **state ATTR_UNUSED)
+static void nothing_is_hedged_while_the_storage_throttles(void **)
 {
 	f.tail_every = 500;
 	f.refuses = true;
@@ -141,7 +140,7 @@ static void nothing_is_hedged_while_the_storage_throttles(
 	assert_true(f.hedges > 0);
 }
 
-static void a_stall_is_hedged_after_a_slow_success(void **state ATTR_UNUSED)
+static void a_stall_is_hedged_after_a_slow_success(void **)
 {
 	struct hedge_request r = { HEDGE_READ, SMALL, 0, 1000 };
 
@@ -157,7 +156,7 @@ static uint64_t limit_ms(enum hedge_kind kind, uint64_t size, uint64_t received)
 		&f.policy, &(struct hedge_request){ kind, size, received, 0 });
 }
 
-static void a_request_is_compared_with_its_like(void **state ATTR_UNUSED)
+static void a_request_is_compared_with_its_like(void **)
 {
 	run(1, 10);
 	assert_int_equal(limit_ms(HEDGE_READ, SMALL, 0), 1000);

@@ -19,11 +19,11 @@ static unsigned timeout_ms; /* of the last attempt */
 static atomic_bool dns_hangs;
 static atomic_uint dns; /* the name's addresses; 0: the lookup fails */
 
-int getaddrinfo(const char *node ATTR_UNUSED, const char *service ATTR_UNUSED,
-		const struct addrinfo *hints ATTR_UNUSED, struct addrinfo **res)
+int getaddrinfo(const char *, const char *, const struct addrinfo *,
+		struct addrinfo **res)
 {
-	static _Thread_local struct addrinfo list[8];
-	static _Thread_local union ip_address at[8];
+	static thread_local struct addrinfo list[8];
+	static thread_local union ip_address at[8];
 
 	while (dns_hangs)
 		sched_yield();
@@ -39,20 +39,20 @@ int getaddrinfo(const char *node ATTR_UNUSED, const char *service ATTR_UNUSED,
 	return *res ? 0 : EAI_AGAIN;
 }
 
-void freeaddrinfo(struct addrinfo *list ATTR_UNUSED)
+void freeaddrinfo(struct addrinfo *)
 {
 }
 
-static uint64_t get_time(const struct loop *l ATTR_UNUSED)
+static uint64_t get_time(const struct loop *)
 {
 	return time_ms;
 }
 
-static void wake(struct loop *l ATTR_UNUSED)
+static void wake(struct loop *)
 {
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	static const struct loop_ops ops = { .now_ms = get_time,
 					     .clock_us = get_time,
@@ -63,7 +63,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	http_addresses_free(all);
 	loop_close(&loop);
@@ -113,7 +113,7 @@ static unsigned first_choices(void)
 	return set;
 }
 
-static void only_the_current_answer_is_used(void **state ATTR_UNUSED)
+static void only_the_current_answer_is_used(void **)
 {
 	look_up(0x0f);
 	assert_int_equal(first_choices(), 0x0f);
@@ -125,7 +125,7 @@ static void only_the_current_answer_is_used(void **state ATTR_UNUSED)
 	assert_int_equal(first_choices(), CURLS);
 }
 
-static void a_failed_address_is_avoided_for_a_while(void **state ATTR_UNUSED)
+static void a_failed_address_is_avoided_for_a_while(void **)
 {
 	struct http_dial dial = { 0 };
 	unsigned failed;
@@ -139,7 +139,7 @@ static void a_failed_address_is_avoided_for_a_while(void **state ATTR_UNUSED)
 	assert_int_equal(first_choices(), 0xff);
 }
 
-static void all_addresses_are_tried_after_an_outage(void **state ATTR_UNUSED)
+static void all_addresses_are_tried_after_an_outage(void **)
 {
 	look_up(0x06);
 	for (int i = 0; i < 2; i++) {
@@ -152,7 +152,7 @@ static void all_addresses_are_tried_after_an_outage(void **state ATTR_UNUSED)
 	assert_int_equal(first_choices(), 0x06);
 }
 
-static void a_slow_network_gets_longer_attempts(void **state ATTR_UNUSED)
+static void a_slow_network_gets_longer_attempts(void **)
 {
 	struct http_dial dial = { 0 };
 
@@ -166,7 +166,7 @@ static void a_slow_network_gets_longer_attempts(void **state ATTR_UNUSED)
 	assert_true(timeout_ms >= 2500);
 }
 
-static void freeing_leaves_no_task_on_the_loop(void **state ATTR_UNUSED)
+static void freeing_leaves_no_task_on_the_loop(void **)
 {
 	start_lookup(0x0f);
 	end_lookup();

@@ -6,7 +6,7 @@
 
 static uint64_t seed = 88172645463325252u;
 
-static void the_wait_doubles_and_half_of_it_is_chance(void **state ATTR_UNUSED)
+static void the_wait_doubles_and_half_of_it_is_chance(void **)
 {
 	unsigned attempt, most = 100, ms, i, least_seen, most_seen;
 
@@ -27,8 +27,7 @@ static void the_wait_doubles_and_half_of_it_is_chance(void **state ATTR_UNUSED)
 	assert_in_range(http_backoff_ms(&seed, UINT_MAX, -1), 2500, 5000);
 }
 
-static void what_the_server_asks_for_is_waited_for_within_bounds(
-	void **state ATTR_UNUSED)
+static void what_the_server_asks_for_is_waited_for_within_bounds(void **)
 {
 	assert_in_range(http_backoff_ms(&seed, 1, 0), 50, 100);
 	assert_in_range(http_backoff_ms(&seed, 1, 1), 1000, 1499);

@@ -34,7 +34,7 @@ static struct fixture {
 	bool make_later, range_in_url, cancel_when_whole, wrong_once;
 } f;
 
-static void send_later(struct timer *t ATTR_UNUSED)
+static void send_later(struct timer *)
 {
 	http_call_send(&f.call);
 }
@@ -63,7 +63,7 @@ static void follow(struct http_call *c)
 		http_call_retry(c);
 }
 
-static bool adapt(struct http_call *c ATTR_UNUSED)
+static bool adapt(struct http_call *)
 {
 	return f.adapted++ == 0;
 }
@@ -90,7 +90,7 @@ static bool on_data(struct http_call *c, const void *data, size_t len)
 	return true;
 }
 
-static void on_done(struct http_call *c ATTR_UNUSED, int rv)
+static void on_done(struct http_call *, int rv)
 {
 	f.done++;
 	f.rv = rv;
@@ -110,7 +110,7 @@ static void init(const struct http_call_ops *ops)
 	http_call_init(&f.call, &f.storage, ops);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .loop = loop_uv_new() };
@@ -129,7 +129,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	http_call_close(&f.call);
 	http_storage_close(&f.storage);
@@ -178,7 +178,7 @@ static void answer(const char *raw)
 	"Content-Range: bytes 5-9/100\r\nETag: " etag "\r\n\r\n" \
 	"56789"
 
-static void an_interrupted_range_is_resumed(void **state ATTR_UNUSED)
+static void an_interrupted_range_is_resumed(void **)
 {
 	answer(HALF);
 	answer(REST("\"v\""));
@@ -189,8 +189,7 @@ static void an_interrupted_range_is_resumed(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "If-Match: \"v\""));
 }
 
-static void a_range_is_not_resumed_with_another_version(
-	void **state ATTR_UNUSED)
+static void a_range_is_not_resumed_with_another_version(void **)
 {
 	answer(HALF);
 	answer(REST("\"w\""));
@@ -199,7 +198,7 @@ static void a_range_is_not_resumed_with_another_version(
 	assert_int_equal(f.made, 2);
 }
 
-static void without_a_version_all_is_fetched_again(void **state ATTR_UNUSED)
+static void without_a_version_all_is_fetched_again(void **)
 {
 	answer(HALF);
 	answer(WHOLE);
@@ -210,7 +209,7 @@ static void without_a_version_all_is_fetched_again(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "Range: bytes=0-9"));
 }
 
-static void an_unranged_body_is_fetched_again(void **state ATTR_UNUSED)
+static void an_unranged_body_is_fetched_again(void **)
 {
 	static const char head[] = "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n"
 				   "ETag: \"v\"\r\n\r\n";
@@ -226,7 +225,7 @@ static void an_unranged_body_is_fetched_again(void **state ATTR_UNUSED)
 	assert_string_equal(f.bytes, "0123456789");
 }
 
-static void statuses_map_to_codes_and_retries(void **state ATTR_UNUSED)
+static void statuses_map_to_codes_and_retries(void **)
 {
 	static const struct {
 		const char *answer;
@@ -254,7 +253,7 @@ static void statuses_map_to_codes_and_retries(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_permanent_error_is_not_retried(void **state ATTR_UNUSED)
+static void a_permanent_error_is_not_retried(void **)
 {
 	int i;
 
@@ -265,7 +264,7 @@ static void a_permanent_error_is_not_retried(void **state ATTR_UNUSED)
 	assert_string_equal(f.call.err.msg, "500 (3 attempts)");
 }
 
-static void a_driver_may_adapt_its_request(void **state ATTR_UNUSED)
+static void a_driver_may_adapt_its_request(void **)
 {
 	static const char other[] = "HTTP/1.1 200 OK\r\nContent-Length: 20\r\n"
 				    "ETag: \"v\"\r\n\r\n01234567890123456789";
@@ -293,7 +292,7 @@ static void redirect(const char *to)
 	text_close(&raw);
 }
 
-static void a_storage_may_follow_redirects(void **state ATTR_UNUSED)
+static void a_storage_may_follow_redirects(void **)
 {
 	init(&following);
 	redirect("there%2F?y=%2B");
@@ -306,8 +305,7 @@ static void a_storage_may_follow_redirects(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "Authorization"));
 }
 
-static void redirects_drop_credentials_and_retries_restart(
-	void **state ATTR_UNUSED)
+static void redirects_drop_credentials_and_retries_restart(void **)
 {
 	struct http_fake *other = http_fake_new(f.loop);
 	char url[64];
@@ -326,7 +324,7 @@ static void redirects_drop_credentials_and_retries_restart(
 	http_fake_free(other);
 }
 
-static void bad_redirects_end_the_call(void **state ATTR_UNUSED)
+static void bad_redirects_end_the_call(void **)
 {
 	int i;
 
@@ -342,8 +340,7 @@ static void bad_redirects_end_the_call(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.call.err.msg, "not http://"));
 }
 
-static void keep_length(struct http_req *r ATTR_UNUSED,
-			const char *name ATTR_UNUSED, const char *value)
+static void keep_length(struct http_req *, const char *, const char *value)
 {
 	f.field_len = strlen(value);
 }
@@ -359,7 +356,7 @@ static void make_propfind(struct http_call *c)
 	make(c);
 }
 
-static void other_methods_and_long_fields_pass(void **state ATTR_UNUSED)
+static void other_methods_and_long_fields_pass(void **)
 {
 	static const struct http_call_ops ops = { .make = make_propfind };
 	char raw[6000];
@@ -380,8 +377,7 @@ static void other_methods_and_long_fields_pass(void **state ATTR_UNUSED)
 	assert_null(strstr(http_fake_head(f.server), "<a/>"));
 }
 
-static void behind_the_end_is_nothing_if_a_head_says_so(
-	void **state ATTR_UNUSED)
+static void behind_the_end_is_nothing_if_a_head_says_so(void **)
 {
 	static const char refused[] = "HTTP/1.1 416 No\r\n"
 				      "Content-Length: 0\r\n\r\n";
@@ -414,7 +410,7 @@ static void behind_the_end_is_nothing_if_a_head_says_so(
 	}
 }
 
-static void wrong_bytes_are_all_fetched_again(void **state ATTR_UNUSED)
+static void wrong_bytes_are_all_fetched_again(void **)
 {
 	init(&able);
 	f.wrong_once = true;
@@ -427,7 +423,7 @@ static void wrong_bytes_are_all_fetched_again(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "Range: bytes=0-9"));
 }
 
-static void a_request_may_be_made_later(void **state ATTR_UNUSED)
+static void a_request_may_be_made_later(void **)
 {
 	f.make_later = true;
 	answer(WHOLE);
@@ -435,7 +431,7 @@ static void a_request_may_be_made_later(void **state ATTR_UNUSED)
 	run(0);
 }
 
-static void a_range_may_be_in_the_url(void **state ATTR_UNUSED)
+static void a_range_may_be_in_the_url(void **)
 {
 	f.range_in_url = true;
 	answer("HTTP/1.1 200 OK\r\nContent-Length: 10\r\nETag: \"v\"\r\n\r\n"
@@ -454,7 +450,7 @@ static void a_range_may_be_in_the_url(void **state ATTR_UNUSED)
 			    "the response has 9 bytes, expected 10");
 }
 
-static void a_call_ends_once_when_it_is_cancelled(void **state ATTR_UNUSED)
+static void a_call_ends_once_when_it_is_cancelled(void **)
 {
 	start(); /* no response is queued */
 	http_call_cancel(&f.call);
@@ -542,14 +538,14 @@ static uint64_t seconds_until_failure(const char *failure,
 	return (loop_now_ms(f.loop) - began_ms) / 1000;
 }
 
-static void throttling_is_excused_for_ten_minutes(void **state ATTR_UNUSED)
+static void throttling_is_excused_for_ten_minutes(void **)
 {
 	assert_in_range(seconds_until_failure(FAILURE("503"), true), 600, 640);
 	f.storage.retry_ms = 120000;
 	assert_in_range(seconds_until_failure(FAILURE("503"), true), 600, 640);
 }
 
-static void one_refused_key_is_not_throttling(void **state ATTR_UNUSED)
+static void one_refused_key_is_not_throttling(void **)
 {
 	seconds_until_failure(FAILURE("503"), false);
 	assert_int_equal(f.made, HTTP_SUSPECT_REFUSALS + f.storage.attempts);
@@ -557,8 +553,7 @@ static void one_refused_key_is_not_throttling(void **state ATTR_UNUSED)
 	assert_in_range(seconds_until_failure(FAILURE("503"), false), 120, 160);
 }
 
-static void a_request_that_is_refused_and_then_served_shows_throttling(
-	void **state ATTR_UNUSED)
+static void a_request_that_is_refused_and_then_served_shows_throttling(void **)
 {
 	answer(FAILURE("500"));
 	answer(WHOLE);
@@ -578,7 +573,7 @@ static void make_delete(struct http_call *c)
 	make(c);
 }
 
-static void only_reads_wait_for_the_retry_time(void **state ATTR_UNUSED)
+static void only_reads_wait_for_the_retry_time(void **)
 {
 	static const struct http_call_ops deleting = { .make = make_delete };
 
@@ -596,8 +591,7 @@ static void only_reads_wait_for_the_retry_time(void **state ATTR_UNUSED)
 	assert_int_equal(f.made, f.storage.attempts);
 }
 
-static void bytes_that_come_again_do_not_extend_the_retry_time(
-	void **state ATTR_UNUSED)
+static void bytes_that_come_again_do_not_extend_the_retry_time(void **)
 {
 	f.storage.retry_ms = 120000;
 	f.is_unversioned = true;
@@ -652,8 +646,7 @@ static void assert_hedge_loses(const char *raw)
 	run(-ECANCELED);
 }
 
-static void count_field(struct http_req *r ATTR_UNUSED, const char *name,
-			const char *value ATTR_UNUSED)
+static void count_field(struct http_req *, const char *name, const char *)
 {
 	f.fields += strcmp(name, "Own") == 0;
 }
@@ -661,7 +654,7 @@ static void count_field(struct http_req *r ATTR_UNUSED, const char *name,
 #define PLAIN(body) \
 	"HTTP/1.1 200 OK\r\nOwn: 1\r\nContent-Length: 10\r\n\r\n" body
 
-static void a_hedge_replaces_or_continues_a_response(void **state ATTR_UNUSED)
+static void a_hedge_replaces_or_continues_a_response(void **)
 {
 	static const char *const parts[] = { "",
 					     "HTTP/1.1 200 OK\r\nOwn: 1\r\n",
@@ -681,7 +674,7 @@ static void a_hedge_replaces_or_continues_a_response(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_hedge_never_continues_other_bytes(void **state ATTR_UNUSED)
+static void a_hedge_never_continues_other_bytes(void **)
 {
 	hedging(&plain);
 	stall_until_hedged(HALF);
@@ -705,8 +698,7 @@ static int replace_etag(struct http_call *c)
 	"HTTP/1.1 200 OK\r\nGeneration: " n "\r\nETag: \"e\"\r\n" \
 	"Content-Length: 10\r\n\r\n" body
 
-static void a_hedge_continues_a_version_that_is_no_etag(
-	void **state ATTR_UNUSED)
+static void a_hedge_continues_a_version_that_is_no_etag(void **)
 {
 	static const struct http_call_ops ops = { .make = make,
 						  .check = replace_etag };
@@ -726,7 +718,7 @@ static void a_hedge_continues_a_version_that_is_no_etag(
 	}
 }
 
-static void a_listing_comes_whole_from_the_winner(void **state ATTR_UNUSED)
+static void a_listing_comes_whole_from_the_winner(void **)
 {
 	hedging(&plain);
 	f.is_unversioned = f.call.listing = true;
@@ -736,7 +728,7 @@ static void a_listing_comes_whole_from_the_winner(void **state ATTR_UNUSED)
 	assert_string_equal(f.bytes, "abcdefghij");
 }
 
-static void a_hedge_that_fails_does_not_win(void **state ATTR_UNUSED)
+static void a_hedge_that_fails_does_not_win(void **)
 {
 	static const char *const failures[] = { FAILURE("500"), FAILURE("503"),
 						FAILURE("403"), FAILURE("404"),
@@ -749,7 +741,7 @@ static void a_hedge_that_fails_does_not_win(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_hedge_needs_memory_for_buffers(void **state ATTR_UNUSED)
+static void a_hedge_needs_memory_for_buffers(void **)
 {
 	const size_t all = 64 << 20;
 
@@ -763,7 +755,7 @@ static void a_hedge_needs_memory_for_buffers(void **state ATTR_UNUSED)
 	buffer_unreserve(all);
 }
 
-static void the_response_to_a_hedge_is_checked(void **state ATTR_UNUSED)
+static void the_response_to_a_hedge_is_checked(void **)
 {
 	hedging(&plain);
 	stall_until_hedged("");
@@ -772,7 +764,7 @@ static void the_response_to_a_hedge_is_checked(void **state ATTR_UNUSED)
 	assert_string_equal(f.bytes, "");
 }
 
-static void a_hedge_may_be_redirected_or_cancelled(void **state ATTR_UNUSED)
+static void a_hedge_may_be_redirected_or_cancelled(void **)
 {
 	hedging(&following);
 	stall_until_hedged("");

@@ -143,17 +143,17 @@ static int setup_timeouts(unsigned connect_ms, unsigned stall_s)
 	return 0;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	return setup_timeouts(60000, 60);
 }
 
-static int setup_short(void **state ATTR_UNUSED)
+static int setup_short(void **)
 {
 	return setup_timeouts(2000, STALL_S);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.client)
 		http_client_free(f.client);
@@ -162,7 +162,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void the_answers_fields_are_read(void **state ATTR_UNUSED)
+static void the_answers_fields_are_read(void **)
 {
 	struct get g = { 0 };
 	const struct http_answer *a = &g.http.answer;
@@ -192,7 +192,7 @@ static void the_answers_fields_are_read(void **state ATTR_UNUSED)
 	assert_memory_equal(g.body, "hello", 5);
 }
 
-static void what_was_not_told_is_not_there(void **state ATTR_UNUSED)
+static void what_was_not_told_is_not_there(void **)
 {
 	struct get g = { 0 };
 	const struct http_answer *a = &g.http.answer;
@@ -208,7 +208,7 @@ static void what_was_not_told_is_not_there(void **state ATTR_UNUSED)
 	assert_string_equal(a->etag, "");
 }
 
-static void the_url_goes_out_as_it_is(void **state ATTR_UNUSED)
+static void the_url_goes_out_as_it_is(void **)
 {
 	struct get g = { 0 };
 
@@ -220,7 +220,7 @@ static void the_url_goes_out_as_it_is(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "Host: 127.0.0.1:"));
 }
 
-static void head_after_get_and_get_after_head(void **state ATTR_UNUSED)
+static void head_after_get_and_get_after_head(void **)
 {
 	struct get get_one = { 0 }, head = { .http.method = "HEAD" },
 		   get_two = { 0 };
@@ -240,7 +240,7 @@ static void head_after_get_and_get_after_head(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_accepted(f.server), 1);
 }
 
-static void many_requests_share_a_few_connections(void **state ATTR_UNUSED)
+static void many_requests_share_a_few_connections(void **)
 {
 	struct get *g = mem_array(MANY, sizeof(*g));
 	int i;
@@ -259,7 +259,7 @@ static void many_requests_share_a_few_connections(void **state ATTR_UNUSED)
 	free(g);
 }
 
-static void stop(struct timer *t ATTR_UNUSED)
+static void stop(struct timer *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -282,7 +282,7 @@ static void wait_for_requests(unsigned n)
 	assert_int_equal(http_fake_waiting(f.server), n);
 }
 
-static void no_more_are_in_flight_than_allowed(void **state ATTR_UNUSED)
+static void no_more_are_in_flight_than_allowed(void **)
 {
 	struct get g[MAX_IN_FLIGHT + 2] = { 0 };
 	size_t i;
@@ -326,13 +326,13 @@ static void assert_overtakes(struct get first, struct get later)
 	assert_int_equal(reader.rv, 0);
 }
 
-static void background_requests_wait_behind_others(void **state ATTR_UNUSED)
+static void background_requests_wait_behind_others(void **)
 {
 	assert_overtakes((struct get){ 0 },
 			 (struct get){ .http.background = true });
 }
 
-static void read_ahead_waits_behind_awaited_reads(void **state ATTR_UNUSED)
+static void read_ahead_waits_behind_awaited_reads(void **)
 {
 	static const _Atomic bool yes = true, no = false;
 
@@ -362,7 +362,7 @@ static void stall_the_only_slot(struct get *stalled)
 	wait_for_requests(1);
 }
 
-static void a_stalled_guess_holds_up_no_reader(void **state ATTR_UNUSED)
+static void a_stalled_guess_holds_up_no_reader(void **)
 {
 	static const _Atomic bool yes = true, no = false;
 	_Atomic bool is_read = false;
@@ -392,7 +392,7 @@ static void a_stalled_guess_holds_up_no_reader(void **state ATTR_UNUSED)
 }
 
 /* Its retries would otherwise use up its attempts while the server is full. */
-static void a_refused_reader_waits_for_a_slot(void **state ATTR_UNUSED)
+static void a_refused_reader_waits_for_a_slot(void **)
 {
 	static const _Atomic bool yes = true;
 	struct get busy = { 0 }, reader = { .http.awaited = &yes };
@@ -412,7 +412,7 @@ static void a_refused_reader_waits_for_a_slot(void **state ATTR_UNUSED)
 	assert_int_equal(retry.rv, 0);
 }
 
-static void readers_keep_to_a_lowered_limit(void **state ATTR_UNUSED)
+static void readers_keep_to_a_lowered_limit(void **)
 {
 	static const _Atomic bool yes = true;
 	struct get stalled = { .http.awaited = &yes }, reader = stalled;
@@ -432,7 +432,7 @@ static void on_done_before_others(struct http_req *r, int rv)
 }
 
 /* A reader may be waiting for the bytes that a load has asked for. */
-static void a_background_request_is_not_starved(void **state ATTR_UNUSED)
+static void a_background_request_is_not_starved(void **)
 {
 	enum { READERS = MAX_IN_FLIGHT + 2 * BACKGROUND_OVERTAKEN_MAX };
 	static struct get readers[READERS];
@@ -454,7 +454,7 @@ static void a_background_request_is_not_starved(void **state ATTR_UNUSED)
 	assert_int_equal(load.rv, 0);
 }
 
-static void a_name_is_resolved_by_few_requests(void **state ATTR_UNUSED)
+static void a_name_is_resolved_by_few_requests(void **)
 {
 	struct get g[MAX_IN_FLIGHT + 1] = { 0 };
 	size_t i;
@@ -475,7 +475,7 @@ static void a_name_is_resolved_by_few_requests(void **state ATTR_UNUSED)
 		assert_int_equal(g[i].rv, 0);
 }
 
-static void broken_connections_may_be_tried_again(void **state ATTR_UNUSED)
+static void broken_connections_may_be_tried_again(void **)
 {
 	static const char *const answers[] = {
 		"", "HTTP/1.1 200 OK\r\nContent-Le",
@@ -495,7 +495,7 @@ static void broken_connections_may_be_tried_again(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_refused_connection_may_be_tried_again(void **state ATTR_UNUSED)
+static void a_refused_connection_may_be_tried_again(void **)
 {
 	struct get g = { 0 };
 
@@ -505,7 +505,7 @@ static void a_refused_connection_may_be_tried_again(void **state ATTR_UNUSED)
 	assert_true(g.http.retry);
 }
 
-static void silence_is_a_timeout(void **state ATTR_UNUSED)
+static void silence_is_a_timeout(void **)
 {
 	struct get g = { 0 };
 
@@ -514,8 +514,7 @@ static void silence_is_a_timeout(void **state ATTR_UNUSED)
 	assert_true(g.http.retry);
 }
 
-static void silence_on_a_reused_connection_is_a_timeout(
-	void **state ATTR_UNUSED)
+static void silence_on_a_reused_connection_is_a_timeout(void **)
 {
 	struct get answered = { 0 }, g = { 0 };
 
@@ -528,7 +527,7 @@ static void silence_on_a_reused_connection_is_a_timeout(
 }
 
 /* The name gives curl's own timeout 30 s more, so ours must end the request. */
-static void silence_in_a_tls_handshake_is_a_timeout(void **state ATTR_UNUSED)
+static void silence_in_a_tls_handshake_is_a_timeout(void **)
 {
 	struct get g = { 0 };
 
@@ -548,7 +547,7 @@ static void count_tenth(struct timer *t)
 }
 
 /* Whatever came before, and however fast. */
-static void silence_in_a_body_is_a_timeout(void **state ATTR_UNUSED)
+static void silence_in_a_body_is_a_timeout(void **)
 {
 	uint64_t before = loop_now_ms(f.loop);
 	struct get g = { 0 };
@@ -568,7 +567,7 @@ static void silence_in_a_body_is_a_timeout(void **state ATTR_UNUSED)
 	assert_in_range(tenths, 0, 30);
 }
 
-static void answer_half_and_hold_up(struct timer *t ATTR_UNUSED)
+static void answer_half_and_hold_up(struct timer *)
 {
 	const struct timespec ms1200 = { 1, 200000000 };
 
@@ -579,8 +578,7 @@ static void answer_half_and_hold_up(struct timer *t ATTR_UNUSED)
 }
 
 /* The loop runs again, reads what has come, and then looks for silence. */
-static void what_comes_while_the_loop_is_late_is_no_silence(
-	void **state ATTR_UNUSED)
+static void what_comes_while_the_loop_is_late_is_no_silence(void **)
 {
 	struct get g = { 0 };
 	struct timer t;
@@ -601,7 +599,7 @@ static void what_comes_while_the_loop_is_late_is_no_silence(
 	assert_true(loop_now_ms(f.loop) - came >= STALL_S * 1000 - 1);
 }
 
-static void a_body_that_is_refused_ends_the_request(void **state ATTR_UNUSED)
+static void a_body_that_is_refused_ends_the_request(void **)
 {
 	struct get g = { .refuse = true };
 
@@ -611,7 +609,7 @@ static void a_body_that_is_refused_ends_the_request(void **state ATTR_UNUSED)
 	assert_false(g.http.retry);
 }
 
-static void cancelling_in_the_body_ends_the_request(void **state ATTR_UNUSED)
+static void cancelling_in_the_body_ends_the_request(void **)
 {
 	struct get g = { .cancel_inside = true };
 
@@ -621,8 +619,7 @@ static void cancelling_in_the_body_ends_the_request(void **state ATTR_UNUSED)
 	assert_false(g.http.retry);
 }
 
-static void requests_are_cancelled_in_flight_and_in_line(
-	void **state ATTR_UNUSED)
+static void requests_are_cancelled_in_flight_and_in_line(void **)
 {
 	struct get g[MAX_IN_FLIGHT + 1] = { 0 };
 	size_t i;
@@ -642,7 +639,7 @@ static void requests_are_cancelled_in_flight_and_in_line(
 	}
 }
 
-static void a_resolver_that_hangs_holds_up_nobody(void **state ATTR_UNUSED)
+static void a_resolver_that_hangs_holds_up_nobody(void **)
 {
 	struct get g = { 0 };
 
@@ -662,7 +659,7 @@ static void a_resolver_that_hangs_holds_up_nobody(void **state ATTR_UNUSED)
 }
 
 /* As when the first name server is dead and the second one answers. */
-static void looking_up_a_name_is_no_silence(void **state ATTR_UNUSED)
+static void looking_up_a_name_is_no_silence(void **)
 {
 	const uint64_t start = loop_now_ms(f.loop);
 	struct get g = { 0 };
@@ -686,7 +683,7 @@ static void looking_up_a_name_is_no_silence(void **state ATTR_UNUSED)
 }
 
 /* A listener whose queue is full takes no connection. */
-static void an_address_that_is_dead_is_a_timeout(void **state ATTR_UNUSED)
+static void an_address_that_is_dead_is_a_timeout(void **)
 {
 	struct sockaddr_in a = { .sin_family = AF_INET,
 				 .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
@@ -722,7 +719,7 @@ static void on_first_done(struct http_req *r, int rv)
 	on_done(r, rv);
 }
 
-static void a_request_may_be_made_in_the_callback(void **state ATTR_UNUSED)
+static void a_request_may_be_made_in_the_callback(void **)
 {
 	struct get first = { .http.done = on_first_done };
 
@@ -743,7 +740,7 @@ static void on_last_done(struct http_req *r, int rv)
 	on_done(r, rv);
 }
 
-static void the_client_may_end_in_the_last_callback(void **state ATTR_UNUSED)
+static void the_client_may_end_in_the_last_callback(void **)
 {
 	struct get g = { .http.done = on_last_done };
 
@@ -753,7 +750,7 @@ static void the_client_may_end_in_the_last_callback(void **state ATTR_UNUSED)
 	assert_null(f.client);
 }
 
-static void the_client_may_end_after_a_cancellation(void **state ATTR_UNUSED)
+static void the_client_may_end_after_a_cancellation(void **)
 {
 	struct get g = { .http.done = on_last_done };
 
@@ -765,7 +762,7 @@ static void the_client_may_end_after_a_cancellation(void **state ATTR_UNUSED)
 	assert_null(f.client);
 }
 
-static void proxies_of_the_environment_are_not_used(void **state ATTR_UNUSED)
+static void proxies_of_the_environment_are_not_used(void **)
 {
 	struct get g = { 0 };
 

@@ -7,7 +7,7 @@
 #include "ufs/http/http_proxy.h"
 #include "ufs/http/no_proxy.h"
 
-static void no_proxy_is_read_as_people_write_it(void **state ATTR_UNUSED)
+static void no_proxy_is_read_as_people_write_it(void **)
 {
 	static const struct {
 		const char *list, *matching, *other;
@@ -50,7 +50,7 @@ static int load(struct http_proxies **p, const char *variable, struct err *err)
 		p, &(struct ufs_options){ .at = &option, .n = 1 }, "s3", err);
 }
 
-static void a_variable_gives_the_proxy_and_its_login(void **state ATTR_UNUSED)
+static void a_variable_gives_the_proxy_and_its_login(void **)
 {
 	static const char *const rows[][3] = {
 		{ "p.test", "http://p.test:80" },
@@ -79,7 +79,7 @@ static void a_variable_gives_the_proxy_and_its_login(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_bad_value_is_not_repeated(void **state ATTR_UNUSED)
+static void a_bad_value_is_not_repeated(void **)
 {
 	static const char *const values[] = { "socks5://u:hush@p.test",
 					      "u:hush", "http://u:hush@",

@@ -24,7 +24,7 @@ static struct fixture {
 	unsigned pending, n_held;
 } f;
 
-static void on_time(struct timer *t ATTR_UNUSED)
+static void on_time(struct timer *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -87,7 +87,7 @@ static void use_pool_for(uint64_t ms)
 		use_pool();
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .loop = loop_uv_new() };
@@ -105,7 +105,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	for (unsigned i = 0; i < f.n_held; i++)
 		http_cancel(&f.held[i].http);
@@ -120,7 +120,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_stall_spares_the_pool(void **state ATTR_UNUSED)
+static void a_stall_spares_the_pool(void **)
 {
 	for (unsigned i = 0; i < POOL / 4; i++)
 		hold(0, f.server, NULL);
@@ -130,7 +130,7 @@ static void a_stall_spares_the_pool(void **state ATTR_UNUSED)
 	assert_in_range(http_fake_closed(f.server), 0, 2);
 }
 
-static void a_long_copy_costs_nothing(void **state ATTR_UNUSED)
+static void a_long_copy_costs_nothing(void **)
 {
 	static struct http_upload copy = { .copies = 1 << 30 };
 
@@ -139,14 +139,12 @@ static void a_long_copy_costs_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_closed(f.server), 0);
 }
 
-static size_t fill_nothing(struct http_upload *u ATTR_UNUSED,
-			   uint64_t offset ATTR_UNUSED, void *buf ATTR_UNUSED,
-			   size_t len ATTR_UNUSED)
+static size_t fill_nothing(struct http_upload *, uint64_t, void *, size_t)
 {
 	return 0;
 }
 
-static void a_paused_upload_keeps_only_its_own(void **state ATTR_UNUSED)
+static void a_paused_upload_keeps_only_its_own(void **)
 {
 	static struct http_upload paused = { .len = 9, .fill = fill_nothing };
 

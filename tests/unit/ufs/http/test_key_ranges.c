@@ -205,12 +205,11 @@ static void storage_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 			 PAGE_MS - 20 + random_below(41), storage_answer);
 }
 
-static void storage_cancel(struct ufs *u ATTR_UNUSED,
-			   struct ufs_req *req ATTR_UNUSED)
+static void storage_cancel(struct ufs *, struct ufs_req *)
 {
 }
 
-static void on_closed(struct ufs *u ATTR_UNUSED)
+static void on_closed(struct ufs *)
 {
 	f.closed = true;
 }
@@ -318,7 +317,7 @@ static struct result compare(bool recursive)
 	return serial;
 }
 
-static void long_listings_are_four_times_as_fast(void **state ATTR_UNUSED)
+static void long_listings_are_four_times_as_fast(void **)
 {
 	const char *page = getenv("PAGE");
 	bool fast = true;
@@ -339,7 +338,7 @@ static void long_listings_are_four_times_as_fast(void **state ATTR_UNUSED)
 	assert_true(fast);
 }
 
-static void no_server_makes_names_vanish_or_repeat(void **state ATTR_UNUSED)
+static void no_server_makes_names_vanish_or_repeat(void **)
 {
 	for (enum shape s = 0; s < SHAPES; s++) {
 		for (enum quirk q = 0; q < QUIRKS; q++) {
@@ -351,7 +350,7 @@ static void no_server_makes_names_vanish_or_repeat(void **state ATTR_UNUSED)
 	}
 }
 
-static void short_listings_waste_little(void **state ATTR_UNUSED)
+static void short_listings_waste_little(void **)
 {
 	for (size_t pages = 1; pages < 40; pages++) {
 		generate(NUMBERS, NONE, pages, 20);
@@ -362,7 +361,7 @@ static void short_listings_waste_little(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_listing_may_fail_or_be_given_up(void **state ATTR_UNUSED)
+static void a_listing_may_fail_or_be_given_up(void **)
 {
 	generate(NUMBERS, NONE, 200, 20);
 	f.pages_wanted = 50;

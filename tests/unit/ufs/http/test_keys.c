@@ -42,8 +42,7 @@ static void expect(struct keys_listing *l, struct ufs_req *req,
 	keys_listing_close(l);
 }
 
-static void a_directory_that_is_an_object_too_comes_once(
-	void **state ATTR_UNUSED)
+static void a_directory_that_is_an_object_too_comes_once(void **)
 {
 	struct keys_listing l = { .truncated = true, .next = mem_str("t") };
 	struct ufs_req req = { .path = "" };
@@ -67,7 +66,7 @@ static struct keys_listing *goes_on(struct keys_listing *l, const char *token)
 	return l;
 }
 
-static void a_prefix_on_several_pages_comes_once(void **state ATTR_UNUSED)
+static void a_prefix_on_several_pages_comes_once(void **)
 {
 	struct keys_listing l = { 0 };
 	struct ufs_req req = { .path = "" };
@@ -81,7 +80,7 @@ static void a_prefix_on_several_pages_comes_once(void **state ATTR_UNUSED)
 	expect(&l, &req, "ab/", 0);
 }
 
-static void a_file_wins_across_an_empty_page(void **state ATTR_UNUSED)
+static void a_file_wins_across_an_empty_page(void **)
 {
 	struct keys_listing l = { 0 };
 	struct ufs_req req = { .path = "" };
@@ -100,7 +99,7 @@ static void add_empty(struct keys_listing *l, const char *key)
 	l->objects[l->n_objects - 1].mtime_s = 7;
 }
 
-static void an_empty_object_waits_for_its_directory(void **state ATTR_UNUSED)
+static void an_empty_object_waits_for_its_directory(void **)
 {
 	struct keys_page page = { .module = "ufs", .prefix = "" };
 	struct keys_listing l = { 0 };

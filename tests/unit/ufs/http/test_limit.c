@@ -129,7 +129,7 @@ static void send_more(void)
 	}
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	f = (struct fixture){ .loop = sim_new(), .slots = MAX_SLOTS };
 	f.free_at = mem_array(MAX_SLOTS, sizeof(*f.free_at));
@@ -138,7 +138,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	f.backlog = 0;
 	while (f.in_flight)
@@ -164,7 +164,7 @@ static void run(uint64_t ms)
 	sim_run(f.loop, ms);
 }
 
-static void a_storage_far_away_gets_all_there_may_be(void **state ATTR_UNUSED)
+static void a_storage_far_away_gets_all_there_may_be(void **)
 {
 	storage(MAX_SLOTS, 5, 200);
 	run(1000); /* some five round trips */
@@ -174,7 +174,7 @@ static void a_storage_far_away_gets_all_there_may_be(void **state ATTR_UNUSED)
 	assert_true(f.answered > 20000);
 }
 
-static void a_busy_storage_gets_what_it_can_do(void **state ATTR_UNUSED)
+static void a_busy_storage_gets_what_it_can_do(void **)
 {
 	storage(16, 20, 2); /* 800 a second */
 	run(10000);
@@ -185,14 +185,14 @@ static void a_busy_storage_gets_what_it_can_do(void **state ATTR_UNUSED)
 	assert_in_range(f.limit.now, 33, 128);
 }
 
-static void a_single_slow_disk_keeps_the_floor(void **state ATTR_UNUSED)
+static void a_single_slow_disk_keeps_the_floor(void **)
 {
 	storage(1, 50, 0); /* 20 a second: even the floor waits for long */
 	run(60000);
 	assert_int_equal(f.limit.now, 32);
 }
 
-static void who_refuses_is_asked_less(void **state ATTR_UNUSED)
+static void who_refuses_is_asked_less(void **)
 {
 	storage(MAX_SLOTS, 20, 10);
 	f.refuses = 40;
@@ -204,7 +204,7 @@ static void who_refuses_is_asked_less(void **state ATTR_UNUSED)
 	assert_true(f.answered > 20000 / 30 * 40 * 6 / 10);
 }
 
-static void who_is_down_is_hardly_asked_and_comes_back(void **state ATTR_UNUSED)
+static void who_is_down_is_hardly_asked_and_comes_back(void **)
 {
 	storage(MAX_SLOTS, 5, 5);
 	f.down = true;
@@ -215,7 +215,7 @@ static void who_is_down_is_hardly_asked_and_comes_back(void **state ATTR_UNUSED)
 	assert_true(f.limit.now > 300);
 }
 
-static void what_was_sent_before_lowers_it_once(void **state ATTR_UNUSED)
+static void what_was_sent_before_lowers_it_once(void **)
 {
 	struct limit l;
 	unsigned i;
@@ -229,7 +229,7 @@ static void what_was_sent_before_lowers_it_once(void **state ATTR_UNUSED)
 	assert_int_equal(l.now, 25);
 }
 
-static void what_does_not_wait_needs_no_more(void **state ATTR_UNUSED)
+static void what_does_not_wait_needs_no_more(void **)
 {
 	struct limit l;
 	unsigned i;
@@ -243,8 +243,7 @@ static void what_does_not_wait_needs_no_more(void **state ATTR_UNUSED)
 	assert_int_equal(l.now, 9);
 }
 
-static void a_storage_that_gets_slow_for_good_is_learnt(
-	void **state ATTR_UNUSED)
+static void a_storage_that_gets_slow_for_good_is_learnt(void **)
 {
 	storage(MAX_SLOTS, 10, 10);
 	run(5000);
@@ -258,7 +257,7 @@ static void a_storage_that_gets_slow_for_good_is_learnt(
 
 /* With the old latency as the usual one, the limit stays just above the floor.
  */
-static void a_latency_that_rises_under_load_is_learnt(void **state ATTR_UNUSED)
+static void a_latency_that_rises_under_load_is_learnt(void **)
 {
 	f.ms_each = 0.5;
 	storage(MAX_SLOTS, 20, 0);
@@ -268,7 +267,7 @@ static void a_latency_that_rises_under_load_is_learnt(void **state ATTR_UNUSED)
 	assert_in_range(f.limit.now, 150, 400);
 }
 
-static void a_minimum_above_the_floor_is_left_again(void **state ATTR_UNUSED)
+static void a_minimum_above_the_floor_is_left_again(void **)
 {
 	limit_init(&f.limit, 64, 64, MAX);
 	storage(MAX_SLOTS, 20, 0);
@@ -278,7 +277,7 @@ static void a_minimum_above_the_floor_is_left_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.limit.now, MAX);
 }
 
-static void measuring_again_costs_little(void **state ATTR_UNUSED)
+static void measuring_again_costs_little(void **)
 {
 	storage(200, 1000, 0);
 	run(100000);
@@ -286,7 +285,7 @@ static void measuring_again_costs_little(void **state ATTR_UNUSED)
 	assert_true(f.answered > 600 * 200 * 90 / 100);
 }
 
-static void bounds_may_be_equal(void **state ATTR_UNUSED)
+static void bounds_may_be_equal(void **)
 {
 	struct limit l;
 
@@ -390,7 +389,7 @@ static bool gets_all(double mean_ms)
 	return recovers_if_slow(mean_ms);
 }
 
-static void a_spread_is_no_queue(void **state ATTR_UNUSED)
+static void a_spread_is_no_queue(void **)
 {
 	for_each_latency(gets_all);
 }
@@ -405,7 +404,7 @@ static bool gets_all_in_bursts(double mean_ms)
 	return f.limit.now >= MAX - MAX / 8 || recovers_if_slow(mean_ms);
 }
 
-static void a_spread_is_no_queue_in_bursts(void **state ATTR_UNUSED)
+static void a_spread_is_no_queue_in_bursts(void **)
 {
 	for_each_latency(gets_all_in_bursts);
 }
@@ -430,7 +429,7 @@ static bool backs_off(double mean_ms)
 	return holds;
 }
 
-static void a_queue_is_found_despite_a_spread(void **state ATTR_UNUSED)
+static void a_queue_is_found_despite_a_spread(void **)
 {
 	for_each_latency(backs_off);
 }
@@ -441,7 +440,7 @@ static bool backs_off_with_overtaking(double mean_ms)
 	return backs_off(mean_ms);
 }
 
-static void a_queue_is_found_although_some_overtake_it(void **state ATTR_UNUSED)
+static void a_queue_is_found_although_some_overtake_it(void **)
 {
 	for_each_latency(backs_off_with_overtaking);
 }

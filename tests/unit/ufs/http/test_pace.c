@@ -216,7 +216,7 @@ static void assert_settles(double rate)
 	assert_true(f.refused * 5 <= f.served + f.refused);
 }
 
-static void a_thousand_workers_share_a_changing_budget(void **state ATTR_UNUSED)
+static void a_thousand_workers_share_a_changing_budget(void **)
 {
 	start(1000, 4);
 	assert_settles(5500);
@@ -226,7 +226,7 @@ static void a_thousand_workers_share_a_changing_budget(void **state ATTR_UNUSED)
 }
 
 /* To them, the others' throttling looks like a fixed share of refusals. */
-static void late_workers_take_no_more_than_their_share(void **state ATTR_UNUSED)
+static void late_workers_take_no_more_than_their_share(void **)
 {
 	start(90, 4);
 	run(550, 60);
@@ -236,7 +236,7 @@ static void late_workers_take_no_more_than_their_share(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void workers_share_a_mild_shortage(void **state ATTR_UNUSED)
+static void workers_share_a_mild_shortage(void **)
 {
 	start(50, 4);
 	f.burst_s = 0.1;
@@ -244,7 +244,7 @@ static void workers_share_a_mild_shortage(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void workers_with_wrong_clocks_use_the_budget(void **state ATTR_UNUSED)
+static void workers_with_wrong_clocks_use_the_budget(void **)
 {
 	start(0, 4);
 	add_nodes(100, 60000);
@@ -253,7 +253,7 @@ static void workers_with_wrong_clocks_use_the_budget(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void a_fixed_share_of_refusals_is_not_paced(void **state ATTR_UNUSED)
+static void a_fixed_share_of_refusals_is_not_paced(void **)
 {
 	static const unsigned percents[] = { 2, 5, 10, 20, 33, 50 };
 
@@ -283,7 +283,7 @@ static void a_fixed_share_of_refusals_is_not_paced(void **state ATTR_UNUSED)
 	}
 }
 
-static void clock_jumps_count_only_before_pacing(void **state ATTR_UNUSED)
+static void clock_jumps_count_only_before_pacing(void **)
 {
 	struct pace right = { 0 }, jumping = { 0 };
 
@@ -300,7 +300,7 @@ static void clock_jumps_count_only_before_pacing(void **state ATTR_UNUSED)
 	}
 }
 
-static void one_worker_finds_any_rate(void **state ATTR_UNUSED)
+static void one_worker_finds_any_rate(void **)
 {
 	start(1, 64);
 	assert_settles(5.5);
@@ -314,7 +314,7 @@ static void one_worker_finds_any_rate(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void pacing_ends_with_throttling_or_an_outage(void **state ATTR_UNUSED)
+static void pacing_ends_with_throttling_or_an_outage(void **)
 {
 	start(1, 8);
 	run(5.5, 30);
@@ -330,7 +330,7 @@ static void pacing_ends_with_throttling_or_an_outage(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void checks_before_uploads_count_as_admitted(void **state ATTR_UNUSED)
+static void checks_before_uploads_count_as_admitted(void **)
 {
 	start(50, 4);
 	f.has_checks = true;
@@ -344,7 +344,7 @@ static void checks_before_uploads_count_as_admitted(void **state ATTR_UNUSED)
 	stop();
 }
 
-static void any_budget_of_checks_and_writes_is_paced(void **state ATTR_UNUSED)
+static void any_budget_of_checks_and_writes_is_paced(void **)
 {
 	enum { BOTH, WRITES, CHECKS, BUDGETS };
 	static const struct {
@@ -368,7 +368,7 @@ static void any_budget_of_checks_and_writes_is_paced(void **state ATTR_UNUSED)
 	}
 }
 
-static void refused_checks_alone_show_an_outage(void **state ATTR_UNUSED)
+static void refused_checks_alone_show_an_outage(void **)
 {
 	struct pace p = { .rate = 10 };
 
@@ -377,7 +377,7 @@ static void refused_checks_alone_show_an_outage(void **state ATTR_UNUSED)
 	assert_true(p.rate == 0);
 }
 
-static void answered_checks_do_not_hide_an_outage(void **state ATTR_UNUSED)
+static void answered_checks_do_not_hide_an_outage(void **)
 {
 	struct pace p = { .rate = 10 };
 
@@ -389,8 +389,7 @@ static void answered_checks_do_not_hide_an_outage(void **state ATTR_UNUSED)
 	assert_true(p.rate == 0);
 }
 
-static void keys_that_are_always_refused_block_no_other(
-	void **state ATTR_UNUSED)
+static void keys_that_are_always_refused_block_no_other(void **)
 {
 	start(1, 32);
 	run(20, 30);
@@ -401,7 +400,7 @@ static void keys_that_are_always_refused_block_no_other(
 	stop();
 }
 
-static void read_ahead_gives_way_until_it_is_awaited(void **state ATTR_UNUSED)
+static void read_ahead_gives_way_until_it_is_awaited(void **)
 {
 	struct reader *r;
 

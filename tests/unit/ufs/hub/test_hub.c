@@ -8,12 +8,12 @@
 
 static unsigned woken;
 
-static void on_wake(struct task *t ATTR_UNUSED)
+static void on_wake(struct task *)
 {
 	woken++;
 }
 
-static void least_recently_used_values_are_dropped(void **state ATTR_UNUSED)
+static void least_recently_used_values_are_dropped(void **)
 {
 	static char page[HUB_CACHE_BYTES / 16];
 	struct text value = { 0 };
@@ -30,7 +30,7 @@ static void least_recently_used_values_are_dropped(void **state ATTR_UNUSED)
 	text_close(&value);
 }
 
-static void a_claim_passes_on_unless_it_fails(void **state ATTR_UNUSED)
+static void a_claim_passes_on_unless_it_fails(void **)
 {
 	struct hub_cache_user a = { .loop = sim_new(), .wake = on_wake };
 	struct hub_cache_user b = a, c = a;
@@ -52,7 +52,7 @@ static void a_claim_passes_on_unless_it_fails(void **state ATTR_UNUSED)
 	sim_free(a.loop);
 }
 
-static void only_exhausted_limits_are_awaited(void **state ATTR_UNUSED)
+static void only_exhausted_limits_are_awaited(void **)
 {
 	assert_int_equal(hub_rate_limit_parse("\"api\";r=0;t=55"), 55);
 	assert_int_equal(hub_rate_limit_parse("a;r=9;t=99, b; r=0; t=7"), 7);

@@ -14,7 +14,7 @@ typedef int (*open_fn)(int root_fd, const char *path, int flags);
 static char *dir;
 static int root;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	dir = tempdir_make();
 	root = open(dir, O_PATH | O_DIRECTORY);
@@ -26,7 +26,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	close(root);
 	tempdir_remove(dir);
@@ -58,13 +58,13 @@ static void check_both_ways(open_fn open_it)
 	assert_int_equal(try(open_it, "a/up/a/file", O_PATH), -ENOTDIR);
 }
 
-static void opens_inside_and_only_inside(void **state ATTR_UNUSED)
+static void opens_inside_and_only_inside(void **)
 {
 	check_both_ways(beneath_open);
 	assert_int_equal(try(beneath_open, "a/top/etc", O_PATH), -EACCES);
 }
 
-static void so_does_the_way_of_older_kernels(void **state ATTR_UNUSED)
+static void so_does_the_way_of_older_kernels(void **)
 {
 	check_both_ways(beneath_open_walk);
 }

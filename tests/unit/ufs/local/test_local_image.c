@@ -7,8 +7,7 @@
 /* The upper half says which stamps are comparable. */
 #define STAMP(kind, image) ((uint64_t)(kind) << 32 | (image))
 
-static void a_version_stays_with_the_image_that_has_served_it(
-	void **state ATTR_UNUSED)
+static void a_version_stays_with_the_image_that_has_served_it(void **)
 {
 	const uint64_t firsts[] = { STAMP(1, 1), STAMP(3, 7) };
 	const uint64_t wanted = STAMP(1, 1);

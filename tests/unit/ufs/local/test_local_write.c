@@ -139,7 +139,7 @@ int __wrap_unlinkat(int dir, const char *name, int flags)
 	return rv;
 }
 
-static void on_written(struct ufs_write *w ATTR_UNUSED, int code)
+static void on_written(struct ufs_write *, int code)
 {
 	f.code = code;
 	f.calls++;
@@ -150,7 +150,7 @@ static void on_answer(struct ufs_req *req, ssize_t rv)
 	f.code = rv ? (int)rv : (int)req->n_entries;
 }
 
-static void pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *p)
+static void pull(struct ufs_write *, struct ufs_pull *p)
 {
 	fake_ufs_bytes(1, p->offset, p->buf, p->len);
 	if (f.zeros)
@@ -164,7 +164,7 @@ static void pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *p)
 		p->done(p, p->offset == f.fail_at ? -EHOSTDOWN : 0);
 }
 
-static bool may_publish(struct ufs_write *w ATTR_UNUSED)
+static bool may_publish(struct ufs_write *)
 {
 	return !f.forbidden;
 }
@@ -260,7 +260,7 @@ static void assert_bytes(const char *path, size_t size)
 	free(buf);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char uri[256];
 
@@ -284,7 +284,7 @@ static int setup_fake(void **state)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	f.ufs->ops->close(f.ufs);
 	if (f.fake)
@@ -295,7 +295,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_put_has_its_bytes_and_attributes(void **state ATTR_UNUSED)
+static void a_put_has_its_bytes_and_attributes(void **)
 {
 	static const size_t sizes[] = { 21 * MIB + 5, 0, 1, 4 * MIB };
 	size_t i;
@@ -313,7 +313,7 @@ static void a_put_has_its_bytes_and_attributes(void **state ATTR_UNUSED)
 	assert_int_equal(put("a/b/c/d", 1), -ENOTDIR);
 }
 
-static void a_put_that_fails_leaves_the_old_file(void **state ATTR_UNUSED)
+static void a_put_that_fails_leaves_the_old_file(void **)
 {
 	assert_int_equal(put("a", 100), 0);
 	f.fail_at = 8 * MIB;
@@ -326,7 +326,7 @@ static void a_put_that_fails_leaves_the_old_file(void **state ATTR_UNUSED)
 	assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
 }
 
-static void a_cancelled_put_waits_for_its_pull(void **state ATTR_UNUSED)
+static void a_cancelled_put_waits_for_its_pull(void **)
 {
 	f.hold = true;
 	put("a", 5);
@@ -340,8 +340,7 @@ static void a_cancelled_put_waits_for_its_pull(void **state ATTR_UNUSED)
 	assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
 }
 
-static void renames_and_attributes_return_both_versions(
-	void **state ATTR_UNUSED)
+static void renames_and_attributes_return_both_versions(void **)
 {
 	struct ufs_version before;
 
@@ -365,7 +364,7 @@ static void renames_and_attributes_return_both_versions(
 	assert_int_equal(do_to(f.ops->set_attrs, "a", S_IFREG), -ENOENT);
 }
 
-static void making_directories_and_links_is_idempotent(void **state ATTR_UNUSED)
+static void making_directories_and_links_is_idempotent(void **)
 {
 	int i;
 
@@ -385,8 +384,7 @@ static void making_directories_and_links_is_idempotent(void **state ATTR_UNUSED)
 	assert_int_equal(do_to(f.ops->make, "a/l", S_IFDIR), -ENOTDIR);
 }
 
-static void removing_a_missing_or_nonempty_path_succeeds(
-	void **state ATTR_UNUSED)
+static void removing_a_missing_or_nonempty_path_succeeds(void **)
 {
 	static const char *const paths[] = { "none/x", "d/none", "d/a", "d" };
 
@@ -402,7 +400,7 @@ static void removing_a_missing_or_nonempty_path_succeeds(
 	assert_int_equal(look("d"), -ENOENT);
 }
 
-static void zeros_become_holes(void **state ATTR_UNUSED)
+static void zeros_become_holes(void **)
 {
 	struct stat sb;
 
@@ -413,7 +411,7 @@ static void zeros_become_holes(void **state ATTR_UNUSED)
 	assert_true(sb.st_blocks * 512 < MIB);
 }
 
-static void a_hole_that_is_known_is_not_pulled(void **state ATTR_UNUSED)
+static void a_hole_that_is_known_is_not_pulled(void **)
 {
 	char byte;
 	int fd;
@@ -427,7 +425,7 @@ static void a_hole_that_is_known_is_not_pulled(void **state ATTR_UNUSED)
 	close(fd);
 }
 
-static void a_temporary_file_is_hidden_and_discarded(void **state ATTR_UNUSED)
+static void a_temporary_file_is_hidden_and_discarded(void **)
 {
 	tempdir_file(f.dir, TEMPORARY, "half");
 	assert_int_equal(look(TEMPORARY), -ENOENT);
@@ -438,7 +436,7 @@ static void a_temporary_file_is_hidden_and_discarded(void **state ATTR_UNUSED)
 	assert_int_equal(do_to(f.ops->discard, "none/a", 0), 0);
 }
 
-static void a_put_never_publishes_another_attempt(void **state ATTR_UNUSED)
+static void a_put_never_publishes_another_attempt(void **)
 {
 	f.hold = true;
 	put("a", 5);
@@ -451,7 +449,7 @@ static void a_put_never_publishes_another_attempt(void **state ATTR_UNUSED)
 	assert_int_equal(access(on_disk(TEMPORARY), F_OK), 0);
 }
 
-static void no_link_is_followed(void **state ATTR_UNUSED)
+static void no_link_is_followed(void **)
 {
 	char *outside = tempdir_make(), *file = mem_printf("%s/a", outside);
 	struct stat before, after;
@@ -472,7 +470,7 @@ static void no_link_is_followed(void **state ATTR_UNUSED)
 	tempdir_remove(outside);
 }
 
-static void a_rename_over_a_hard_link_leaves_one(void **state ATTR_UNUSED)
+static void a_rename_over_a_hard_link_leaves_one(void **)
 {
 	char *a = mem_str(on_disk("a"));
 
@@ -493,7 +491,7 @@ static int put_if_absent(const char *path)
 	return run(f.ops->put);
 }
 
-static void an_exclusive_put_is_atomic_on_nfs_too(void **state ATTR_UNUSED)
+static void an_exclusive_put_is_atomic_on_nfs_too(void **)
 {
 	int i;
 
@@ -522,7 +520,7 @@ static void assert_finally_moved(const char *from, const char *to)
 	assert_version_is_that_of(to);
 }
 
-static void a_new_name_keeps_its_version_on_nfs(void **state ATTR_UNUSED)
+static void a_new_name_keeps_its_version_on_nfs(void **)
 {
 	f.as_nfs = true;
 	assert_int_equal(put_if_absent("a"), 0);
@@ -540,7 +538,7 @@ static void a_new_name_keeps_its_version_on_nfs(void **state ATTR_UNUSED)
 }
 
 /* The first attempt has ended between link() and unlink(). */
-static void a_repeated_publish_keeps_its_version(void **state ATTR_UNUSED)
+static void a_repeated_publish_keeps_its_version(void **)
 {
 	char *staged = mem_str(on_disk(TEMPORARY)), *receipt;
 
@@ -558,7 +556,7 @@ static void a_repeated_publish_keeps_its_version(void **state ATTR_UNUSED)
 	free(staged);
 }
 
-static void an_unavailable_root_is_not_a_missing_file(void **state ATTR_UNUSED)
+static void an_unavailable_root_is_not_a_missing_file(void **)
 {
 	assert_int_equal(rmdir(f.dir), 0);
 	assert_int_equal(do_to(f.ops->remove, "a", S_IFREG), -ENODEV);
@@ -572,10 +570,10 @@ static void an_unavailable_root_is_not_a_missing_file(void **state ATTR_UNUSED)
 #define BOTH(test)                                                \
 	REAL(test),                                               \
 	{                                                         \
-#test " (fake)", test, setup_fake, teardown, NULL \
+		#test " (fake)", test, setup_fake, teardown, NULL \
 	}
 
-static void a_put_carries_an_nfs4_acl(void **state ATTR_UNUSED)
+static void a_put_carries_an_nfs4_acl(void **)
 {
 	struct ufs_acl acl;
 
@@ -602,7 +600,7 @@ static void an_nfs4_acl_is_found_on_linux_6_2(void **state)
 	a_put_carries_an_nfs4_acl(state);
 }
 
-static void a_refused_nfs4_acl_opens_no_file(void **state ATTR_UNUSED)
+static void a_refused_nfs4_acl_opens_no_file(void **)
 {
 	char acl[] = "\0\0\0\1"
 		     "\0\0\0\0"

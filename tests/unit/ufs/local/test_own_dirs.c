@@ -14,14 +14,14 @@
 static char *dir;
 static struct err err;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	dir = tempdir_make();
 	err = (struct err){ 0 };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	tempdir_remove(dir);
 	return 0;
@@ -65,7 +65,7 @@ static char *make(const char *name)
 	return path;
 }
 
-static void what_lies_apart_is_allowed(void **state ATTR_UNUSED)
+static void what_lies_apart_is_allowed(void **)
 {
 	make("data");
 	mounts("mnt", "fuse.acached");
@@ -75,7 +75,7 @@ static void what_lies_apart_is_allowed(void **state ATTR_UNUSED)
 	assert_int_equal(check("data", "state"), 0);
 }
 
-static void own_mountpoints_are_refused(void **state ATTR_UNUSED)
+static void own_mountpoints_are_refused(void **)
 {
 	char message[600];
 
@@ -93,7 +93,7 @@ static void own_mountpoints_are_refused(void **state ATTR_UNUSED)
 	assert_int_equal(check("data/in/it", "state"), -EINVAL);
 }
 
-static void links_hide_nothing(void **state ATTR_UNUSED)
+static void links_hide_nothing(void **)
 {
 	char *link = mem_printf("%s/link", dir);
 
@@ -108,7 +108,7 @@ static void links_hide_nothing(void **state ATTR_UNUSED)
 	free(link);
 }
 
-static void a_missing_root_is_looked_for_again(void **state ATTR_UNUSED)
+static void a_missing_root_is_looked_for_again(void **)
 {
 	char *path = mem_printf("%s/data", dir);
 	struct own_dirs *o = own_dirs_new(path, NULL, "/nowhere");
@@ -120,7 +120,7 @@ static void a_missing_root_is_looked_for_again(void **state ATTR_UNUSED)
 	free(path);
 }
 
-static void names_are_compared_by_whole_components(void **state ATTR_UNUSED)
+static void names_are_compared_by_whole_components(void **)
 {
 	static const struct {
 		const char *root, *own;

@@ -24,7 +24,7 @@ static struct fixture {
 	time_t began;
 } f;
 
-static void on_done(struct ufs_req *req ATTR_UNUSED, ssize_t result)
+static void on_done(struct ufs_req *, ssize_t result)
 {
 	f.result = result;
 	loop_uv_stop(f.env.loop);
@@ -52,7 +52,7 @@ static void start(bool anonymous)
 	assert_int_equal(ufs_open(&f.ufs, &f.env, "s3://bucket", NULL), 0);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .began = time(NULL) };
@@ -69,7 +69,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	f.ufs->ops->close(f.ufs);
 	http_fake_free(f.server);
@@ -147,7 +147,7 @@ static bool is_signed_for(const char *region)
 	return strstr(http_fake_head(f.server), scope) != NULL;
 }
 
-static void another_clock_is_followed(void **state ATTR_UNUSED)
+static void another_clock_is_followed(void **)
 {
 	start(false);
 	refuse_clock(-7200);
@@ -168,7 +168,7 @@ static void another_clock_is_followed(void **state ATTR_UNUSED)
 	was_signed_ahead(0);
 }
 
-static void a_head_tells_the_time_too(void **state ATTR_UNUSED)
+static void a_head_tells_the_time_too(void **)
 {
 	char *fields = date(86400);
 
@@ -181,7 +181,7 @@ static void a_head_tells_the_time_too(void **state ATTR_UNUSED)
 	was_signed_ahead(86400);
 }
 
-static void a_clock_that_is_never_right_is_an_error(void **state ATTR_UNUSED)
+static void a_clock_that_is_never_right_is_an_error(void **)
 {
 	start(false);
 	refuse_clock(7200);
@@ -193,7 +193,7 @@ static void a_clock_that_is_never_right_is_an_error(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 
-static void a_refusal_by_a_right_clock_is_final(void **state ATTR_UNUSED)
+static void a_refusal_by_a_right_clock_is_final(void **)
 {
 	char *fields = date(100);
 
@@ -209,7 +209,7 @@ static void a_refusal_by_a_right_clock_is_final(void **state ATTR_UNUSED)
 	"<Error><Code>AuthorizationHeaderMalformed</Code>" \
 	"<Region>eu-west-1</Region></Error>"
 
-static void another_region_is_followed_and_remembered(void **state ATTR_UNUSED)
+static void another_region_is_followed_and_remembered(void **)
 {
 	start(false);
 	refuse("400 Bad Request", "", MOVED);
@@ -224,7 +224,7 @@ static void another_region_is_followed_and_remembered(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 3);
 }
 
-static void a_head_tells_the_region_by_its_fields(void **state ATTR_UNUSED)
+static void a_head_tells_the_region_by_its_fields(void **)
 {
 	start(false);
 	refuse("301 Moved", "x-amz-bucket-region: eu-west-1\r\n", "");
@@ -234,7 +234,7 @@ static void a_head_tells_the_region_by_its_fields(void **state ATTR_UNUSED)
 	assert_true(is_signed_for("eu-west-1"));
 }
 
-static void a_second_move_is_an_error(void **state ATTR_UNUSED)
+static void a_second_move_is_an_error(void **)
 {
 	start(false);
 	refuse("400 Bad Request", "", MOVED);
@@ -248,7 +248,7 @@ static void a_second_move_is_an_error(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 
-static void what_is_no_region_is_not_followed(void **state ATTR_UNUSED)
+static void what_is_no_region_is_not_followed(void **)
 {
 	start(false);
 	refuse("301 Moved", "x-amz-bucket-region: evil.example/\r\n", "");
@@ -271,8 +271,7 @@ static bool is_asked_for_checksums(void)
 	return strstr(http_fake_head(f.server), "x-amz-checksum-mode") != NULL;
 }
 
-static void who_refuses_to_be_asked_for_checksums_is_not(
-	void **state ATTR_UNUSED)
+static void who_refuses_to_be_asked_for_checksums_is_not(void **)
 {
 	static const char *const refusals[] = {
 		"<Error><Code>InvalidArgument</Code><Message>Unsupported "
@@ -298,8 +297,7 @@ static void who_refuses_to_be_asked_for_checksums_is_not(
 	assert_int_equal(http_fake_requests(f.server), 5);
 }
 
-static void what_is_no_refusal_of_checksums_is_not_taken_for_one(
-	void **state ATTR_UNUSED)
+static void what_is_no_refusal_of_checksums_is_not_taken_for_one(void **)
 {
 	start(false);
 	f.req.attempts = 2;
@@ -327,8 +325,7 @@ static void write_keys(const char *path, const char *id)
 }
 
 /* Whether the keys are others when it is asked again or only later. */
-static void keys_that_expire_are_no_refusal_of_checksums(
-	void **state ATTR_UNUSED)
+static void keys_that_expire_are_no_refusal_of_checksums(void **)
 {
 	static const char expired[] =
 		"<Error><Code>ExpiredToken</Code></Error>";
@@ -355,7 +352,7 @@ static void keys_that_expire_are_no_refusal_of_checksums(
 }
 
 /* Nothing would be another: no signature, and the host stays. */
-static void who_signs_nothing_follows_nowhere(void **state ATTR_UNUSED)
+static void who_signs_nothing_follows_nowhere(void **)
 {
 	start(true);
 	refuse("301 Moved", "x-amz-bucket-region: eu-west-1\r\n", "");

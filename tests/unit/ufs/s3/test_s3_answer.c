@@ -13,7 +13,7 @@ static struct s3_answer take(const char *name, const char *value)
 	return a;
 }
 
-static void checksums_are_read(void **state ATTR_UNUSED)
+static void checksums_are_read(void **)
 {
 	assert_string_equal(take("x-amz-checksum-crc32c", "4waSgw==").crc32c,
 			    "4waSgw==");
@@ -32,7 +32,7 @@ static void checksums_are_read(void **state ATTR_UNUSED)
 	assert_false(take("x-amz-checksum-type", "FULL_OBJECT").of_parts);
 }
 
-static void an_etag_may_not_be_an_md5(void **state ATTR_UNUSED)
+static void an_etag_may_not_be_an_md5(void **)
 {
 	static const char name[] = "x-amz-server-side-encryption";
 
@@ -44,7 +44,7 @@ static void an_etag_may_not_be_an_md5(void **state ATTR_UNUSED)
 			    .etag_no_md5);
 }
 
-static void region_and_compression_are_read(void **state ATTR_UNUSED)
+static void region_and_compression_are_read(void **)
 {
 	assert_string_equal(
 		take("X-Amz-Bucket-Region", "eu-west-3").bucket_region,

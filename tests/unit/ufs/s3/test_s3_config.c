@@ -21,7 +21,7 @@ static const char *const variables[] = {
 	"AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE",
 };
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	size_t i;
 
@@ -33,7 +33,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	s3_config_close(&c);
 	tempdir_remove(home);
@@ -56,7 +56,7 @@ static int load(const char *root, const struct ufs_option *options, unsigned n)
 	     sizeof((struct ufs_option[]){ __VA_ARGS__ }) / \
 		     sizeof(struct ufs_option))
 
-static void amazon_is_the_default(void **state ATTR_UNUSED)
+static void amazon_is_the_default(void **)
 {
 	assert_int_equal(load("bucket", NULL, 0), 0);
 	assert_string_equal(c.origin, "https://bucket.s3.us-east-1."
@@ -71,7 +71,7 @@ static void amazon_is_the_default(void **state ATTR_UNUSED)
 	assert_string_equal(c.base, "/a.bucket/");
 }
 
-static void other_servers_have_the_bucket_in_the_path(void **state ATTR_UNUSED)
+static void other_servers_have_the_bucket_in_the_path(void **)
 {
 	assert_int_equal(LOAD("bucket/some/where//",
 			      { "s3.endpoint", "http://minio:9000/" }),
@@ -90,7 +90,7 @@ static void other_servers_have_the_bucket_in_the_path(void **state ATTR_UNUSED)
 	assert_string_equal(c.host, "h");
 }
 
-static void bad_values_are_refused_by_name(void **state ATTR_UNUSED)
+static void bad_values_are_refused_by_name(void **)
 {
 	assert_int_equal(LOAD("bucket", { "s3.path-style", "maybe" }), -EINVAL);
 	assert_string_equal(err.msg,
@@ -140,8 +140,7 @@ static int load_ca(const char *text)
 	return 0;
 }
 
-static void authorities_that_nobody_could_read_are_refused(
-	void **state ATTR_UNUSED)
+static void authorities_that_nobody_could_read_are_refused(void **)
 {
 	assert_int_equal(load_ca("mine\r\n-----BEGIN CERTIFICATE-----\r\n"), 0);
 	assert_int_equal(load_ca("0\x82\x05"), -EINVAL);
@@ -153,7 +152,7 @@ static void authorities_that_nobody_could_read_are_refused(
 		strstr(err.msg, "ca.pem: the file has a byte-order mark"));
 }
 
-static void patience_and_checks_are_options(void **state ATTR_UNUSED)
+static void patience_and_checks_are_options(void **)
 {
 	assert_int_equal(load("bucket", NULL, 0), 0);
 	assert_int_equal(c.http.stall_s, 20);
@@ -169,7 +168,7 @@ static void patience_and_checks_are_options(void **state ATTR_UNUSED)
 	assert_int_equal(c.http.stall_s, 600);
 }
 
-static void amazons_host_moves_with_the_region(void **state ATTR_UNUSED)
+static void amazons_host_moves_with_the_region(void **)
 {
 	assert_int_equal(load("bucket", NULL, 0), 0);
 	s3_config_move(&c, "eu-west-1");
@@ -195,7 +194,7 @@ static void amazons_host_moves_with_the_region(void **state ATTR_UNUSED)
 	assert_false(s3_config_is_region("a/b"));
 }
 
-static void options_go_before_the_environment(void **state ATTR_UNUSED)
+static void options_go_before_the_environment(void **)
 {
 	setenv("AWS_DEFAULT_REGION", "env-region", 1);
 	setenv("AWS_ENDPOINT_URL", "http://general", 1);
@@ -211,7 +210,7 @@ static void options_go_before_the_environment(void **state ATTR_UNUSED)
 	assert_string_equal(c.host, "given");
 }
 
-static void a_profile_has_a_place_too(void **state ATTR_UNUSED)
+static void a_profile_has_a_place_too(void **)
 {
 	char path[256];
 
@@ -245,7 +244,7 @@ static void assert_host(const char *bucket, const char *host)
 	assert_string_equal(c.host, host);
 }
 
-static void a_profile_has_an_addressing_style(void **state ATTR_UNUSED)
+static void a_profile_has_an_addressing_style(void **)
 {
 	write_config("[default]\ns3 =\n addressing_style = path\n"
 		     " use_dualstack_endpoint = true\n");
@@ -273,7 +272,7 @@ static void a_profile_has_an_addressing_style(void **state ATTR_UNUSED)
 	assert_host("bucket", "127.0.0.1:1");
 }
 
-static void an_arn_is_refused_with_advice(void **state ATTR_UNUSED)
+static void an_arn_is_refused_with_advice(void **)
 {
 	assert_int_equal(LOAD("arn:aws:s3:eu-west-1:1:accesspoint/a",
 			      { "s3.tls", "true" }),
@@ -281,7 +280,7 @@ static void an_arn_is_refused_with_advice(void **state ATTR_UNUSED)
 	assert_non_null(strstr(err.msg, "alias"));
 }
 
-static void r2_has_equal_parts_under_any_scheme(void **state ATTR_UNUSED)
+static void r2_has_equal_parts_under_any_scheme(void **)
 {
 	assert_int_equal(LOAD("bucket", { "s3.endpoint",
 					  "a.eu.r2.cloudflarestorage.com" }),
@@ -289,7 +288,7 @@ static void r2_has_equal_parts_under_any_scheme(void **state ATTR_UNUSED)
 	assert_int_equal(c.spill_part_size, 32 << 20);
 }
 
-static void alluxios_names_say_the_same(void **state ATTR_UNUSED)
+static void alluxios_names_say_the_same(void **)
 {
 	assert_int_equal(
 		LOAD("bucket", { "alluxio.underfs.s3.endpoint", "minio:9000" },
@@ -303,7 +302,7 @@ static void alluxios_names_say_the_same(void **state ATTR_UNUSED)
 	assert_int_equal(c.http.max_in_flight, 40);
 }
 
-static void requests_at_once_have_a_bound(void **state ATTR_UNUSED)
+static void requests_at_once_have_a_bound(void **)
 {
 	assert_int_equal(LOAD("bucket", { "s3.max-requests", "512" },
 			      { "s3.requester-pays", "true" }),
@@ -322,7 +321,7 @@ static void requests_at_once_have_a_bound(void **state ATTR_UNUSED)
 		err.msg, "s3.min-requests=10: expected a number from 1 to 9");
 }
 
-static void each_relative_has_its_place(void **state ATTR_UNUSED)
+static void each_relative_has_its_place(void **)
 {
 	static const struct {
 		const char *scheme;
@@ -403,7 +402,7 @@ static void each_relative_has_its_place(void **state ATTR_UNUSED)
 	}
 }
 
-static void s3_has_the_same_defaults_at_every_vendor(void **state ATTR_UNUSED)
+static void s3_has_the_same_defaults_at_every_vendor(void **)
 {
 	static const char *const hosts[] = {
 		"oss-cn-beijing.aliyuncs.com",
@@ -422,7 +421,7 @@ static void s3_has_the_same_defaults_at_every_vendor(void **state ATTR_UNUSED)
 	}
 }
 
-static void no_relative_is_looked_for_at_amazon(void **state ATTR_UNUSED)
+static void no_relative_is_looked_for_at_amazon(void **)
 {
 	const char *const *s;
 
@@ -442,7 +441,7 @@ static void no_relative_is_looked_for_at_amazon(void **state ATTR_UNUSED)
 	assert_int_equal(LOAD("bucket", { "s3.dialect", "ftp" }), -EINVAL);
 }
 
-static void options_go_before_the_dialect(void **state ATTR_UNUSED)
+static void options_go_before_the_dialect(void **)
 {
 	scheme = "cos";
 	assert_int_equal(LOAD("bucket", { "s3.endpoint", "h" },

@@ -61,7 +61,7 @@ static const char *const variables[] = {
 	"AWS_ENDPOINT_URL_STS",
 };
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	size_t i;
 
@@ -90,7 +90,7 @@ static void forget(void)
 	f.err = (struct err){ 0 };
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	forget();
 	http_fake_free(f.server);
@@ -195,7 +195,7 @@ static int refused(unsigned number)
 	return run_wait();
 }
 
-static void half_a_key_is_refused(void **state ATTR_UNUSED)
+static void half_a_key_is_refused(void **)
 {
 	assert_int_equal(LOAD({ "aws.accessKeyId", "a" }), -EINVAL);
 	assert_string_equal(f.err.msg, "aws.secretKey is missing: it is "
@@ -206,8 +206,7 @@ static void half_a_key_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(LOAD({ "aws.roleArn", "arn" }), -EINVAL);
 }
 
-static void keys_come_from_the_first_place_that_has_any(
-	void **state ATTR_UNUSED)
+static void keys_come_from_the_first_place_that_has_any(void **)
 {
 	assert_int_equal(load(NULL, 0, false), 0);
 	check_none();
@@ -235,7 +234,7 @@ static void keys_come_from_the_first_place_that_has_any(
 	assert_null(s3_credentials_keys(f.c)->session_token);
 }
 
-static void a_profile_that_is_not_there_is_named(void **state ATTR_UNUSED)
+static void a_profile_that_is_not_there_is_named(void **)
 {
 	assert_int_equal(LOAD({ "aws.profile", "none" }), -ENOENT);
 	assert_non_null(strstr(f.err.msg, "profile none is neither in "));
@@ -250,7 +249,7 @@ static void a_profile_that_is_not_there_is_named(void **state ATTR_UNUSED)
 	check_none();
 }
 
-static void a_file_is_read_again_when_it_changed(void **state ATTR_UNUSED)
+static void a_file_is_read_again_when_it_changed(void **)
 {
 	unsigned number;
 
@@ -269,7 +268,7 @@ static void a_file_is_read_again_when_it_changed(void **state ATTR_UNUSED)
 	check_keys("second");
 }
 
-static void a_file_that_comes_later_is_found(void **state ATTR_UNUSED)
+static void a_file_that_comes_later_is_found(void **)
 {
 	assert_int_equal(load(NULL, 0, false), 0);
 	check_none();
@@ -279,7 +278,7 @@ static void a_file_that_comes_later_is_found(void **state ATTR_UNUSED)
 	assert_false(s3_credentials_missing(f.c));
 }
 
-static void a_refusal_looks_at_once(void **state ATTR_UNUSED)
+static void a_refusal_looks_at_once(void **)
 {
 	unsigned number;
 
@@ -295,7 +294,7 @@ static void a_refusal_looks_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(refused(s3_credentials_number(f.c)), -EACCES);
 }
 
-static void who_waits_may_forget_it(void **state ATTR_UNUSED)
+static void who_waits_may_forget_it(void **)
 {
 	assert_int_equal(load(NULL, 0, false), 0);
 	f.wait = (struct s3_keys_wait){ .done = on_wait };
@@ -338,7 +337,7 @@ static void load_container(void)
 	assert_int_equal(load(NULL, 0, false), 0);
 }
 
-static void keys_are_asked_for_when_first_needed(void **state ATTR_UNUSED)
+static void keys_are_asked_for_when_first_needed(void **)
 {
 	load_container();
 	assert_int_equal(http_fake_requests(f.server), 0);
@@ -350,7 +349,7 @@ static void keys_are_asked_for_when_first_needed(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 1);
 }
 
-static void many_who_wait_ask_once(void **state ATTR_UNUSED)
+static void many_who_wait_ask_once(void **)
 {
 	struct s3_keys_wait other = { .done = on_wait };
 
@@ -362,7 +361,7 @@ static void many_who_wait_ask_once(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 1);
 }
 
-static void stop(struct timer *t ATTR_UNUSED)
+static void stop(struct timer *)
 {
 	loop_uv_stop(f.real);
 }
@@ -376,7 +375,7 @@ static void turn(unsigned ms)
 	loop_uv_run(f.real);
 }
 
-static void what_nears_its_end_is_renewed_meanwhile(void **state ATTR_UNUSED)
+static void what_nears_its_end_is_renewed_meanwhile(void **)
 {
 	load_container();
 	issue("one", 3600);
@@ -394,7 +393,7 @@ static void what_nears_its_end_is_renewed_meanwhile(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 2);
 }
 
-static void a_renewal_that_fails_leaves_what_there_is(void **state ATTR_UNUSED)
+static void a_renewal_that_fails_leaves_what_there_is(void **)
 {
 	load_container();
 	issue("one", 100);
@@ -411,7 +410,7 @@ static void a_renewal_that_fails_leaves_what_there_is(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 3);
 }
 
-static void expired_keys_are_waited_for(void **state ATTR_UNUSED)
+static void expired_keys_are_waited_for(void **)
 {
 	load_container();
 	issue("one", 100);
@@ -423,7 +422,7 @@ static void expired_keys_are_waited_for(void **state ATTR_UNUSED)
 	check_keys("second");
 }
 
-static void a_refusal_of_the_issuer_is_the_requests(void **state ATTR_UNUSED)
+static void a_refusal_of_the_issuer_is_the_requests(void **)
 {
 	f.frozen_ms = loop_now_ms(f.real);
 	load_container();
@@ -436,7 +435,7 @@ static void a_refusal_of_the_issuer_is_the_requests(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 1);
 }
 
-static void refused_keys_are_renewed_once_in_a_while(void **state ATTR_UNUSED)
+static void refused_keys_are_renewed_once_in_a_while(void **)
 {
 	unsigned number;
 
@@ -449,7 +448,7 @@ static void refused_keys_are_renewed_once_in_a_while(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 1);
 }
 
-static void a_machine_without_a_role_signs_nothing(void **state ATTR_UNUSED)
+static void a_machine_without_a_role_signs_nothing(void **)
 {
 	f.loop = f.real;
 	setenv("AWS_EC2_METADATA_DISABLED", "false", 1);
@@ -469,7 +468,7 @@ static void a_machine_without_a_role_signs_nothing(void **state ATTR_UNUSED)
 	check_keys("machine");
 }
 
-static void a_profile_may_name_the_metadata_service(void **state ATTR_UNUSED)
+static void a_profile_may_name_the_metadata_service(void **)
 {
 	char *text = mem_printf("[default]\nec2_metadata_service_endpoint=%s\n",
 				f.url);
@@ -487,7 +486,7 @@ static void a_profile_may_name_the_metadata_service(void **state ATTR_UNUSED)
 	check_keys("machine");
 }
 
-static void a_token_may_have_its_former_name(void **state ATTR_UNUSED)
+static void a_token_may_have_its_former_name(void **)
 {
 	tempdir_file(f.aws, "credentials",
 		     "[default]\naws_access_key_id=a\n"
@@ -501,7 +500,7 @@ static void a_token_may_have_its_former_name(void **state ATTR_UNUSED)
 	assert_string_equal(s3_credentials_keys(f.c)->session_token, "env");
 }
 
-static void a_variable_completes_a_web_identity(void **state ATTR_UNUSED)
+static void a_variable_completes_a_web_identity(void **)
 {
 	f.loop = f.real;
 	tempdir_file(f.aws, "config", "[default]\nrole_arn=arn\n");
@@ -512,7 +511,7 @@ static void a_variable_completes_a_web_identity(void **state ATTR_UNUSED)
 	assert_false(s3_credentials_ready(f.c));
 }
 
-static void a_web_identity_may_be_in_a_profile(void **state ATTR_UNUSED)
+static void a_web_identity_may_be_in_a_profile(void **)
 {
 	char *text = mem_printf("[default]\nrole_arn=arn\n"
 				"web_identity_token_file=%s/token\n",
@@ -552,7 +551,7 @@ static void takes_role(const char *config, const char *user)
 	free(credential);
 }
 
-static void a_profile_takes_its_role(void **state ATTR_UNUSED)
+static void a_profile_takes_its_role(void **)
 {
 	takes_role("[default]\naws_access_key_id=self\n"
 		   "aws_secret_access_key=x\nrole_arn=a\n"
@@ -574,7 +573,7 @@ static void a_profile_takes_its_role(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), "Credential=later/"));
 }
 
-static void a_role_may_be_the_source_of_another(void **state ATTR_UNUSED)
+static void a_role_may_be_the_source_of_another(void **)
 {
 	f.loop = f.real;
 	setenv("AWS_ENDPOINT_URL", f.url, 1);
@@ -599,7 +598,7 @@ static void refuses_profile(const char *config, const char *why)
 		fail_msg("\"%s\" is not in \"%s\"", why, f.err.msg);
 }
 
-static void roles_without_keys_are_refused_by_name(void **state ATTR_UNUSED)
+static void roles_without_keys_are_refused_by_name(void **)
 {
 	refuses_profile("[default]\nrole_arn=a\n",
 			"cannot get credentials from profile default: role_arn "
@@ -622,7 +621,7 @@ static void roles_without_keys_are_refused_by_name(void **state ATTR_UNUSED)
 }
 
 /* As before there were roles. */
-static void keys_are_used_whose_role_cannot_be_taken(void **state ATTR_UNUSED)
+static void keys_are_used_whose_role_cannot_be_taken(void **)
 {
 	static const char *const roles[] = {
 		"", "mfa_serial=m\nsource_profile=default\n",
@@ -653,7 +652,7 @@ static void keys_are_used_whose_role_cannot_be_taken(void **state ATTR_UNUSED)
 	free(log);
 }
 
-static void keys_of_several_words_are_refused(void **state ATTR_UNUSED)
+static void keys_of_several_words_are_refused(void **)
 {
 	setenv("AWS_ACCESS_KEY_ID", "AKIA AKIA", 1);
 	setenv("AWS_SECRET_ACCESS_KEY", "swordfish", 1);
@@ -662,7 +661,7 @@ static void keys_of_several_words_are_refused(void **state ATTR_UNUSED)
 	assert_null(strstr(f.err.msg, "AKIA"));
 }
 
-static void tokens_go_to_this_machine_alone(void **state ATTR_UNUSED)
+static void tokens_go_to_this_machine_alone(void **)
 {
 	static const char *const near[] = {
 		"http://169.254.170.23/v1/credentials",

@@ -17,7 +17,7 @@ static const char *const variables[] = {
 
 static const struct ufs_options none;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	size_t i;
 
@@ -42,7 +42,7 @@ static void is_host(enum s3_service service, bool fips, bool dualstack,
 }
 
 /* The expected names match botocore's. */
-static void each_partition_has_its_domains(void **state ATTR_UNUSED)
+static void each_partition_has_its_domains(void **)
 {
 	is_host(S3_STORAGE, false, false, "eu-west-1",
 		"s3.eu-west-1.amazonaws.com");
@@ -70,7 +70,7 @@ static void each_partition_has_its_domains(void **state ATTR_UNUSED)
 		"sts.eusc-de-east-1.api.amazonwebservices.eu");
 }
 
-static void amazons_hosts_are_known_by_their_domain(void **state ATTR_UNUSED)
+static void amazons_hosts_are_known_by_their_domain(void **)
 {
 	static const struct {
 		const char *host;
@@ -114,7 +114,7 @@ static void is_configured(enum s3_service service, const struct s3_profile *p,
 		assert_null(e);
 }
 
-static void the_most_specific_setting_wins(void **state ATTR_UNUSED)
+static void the_most_specific_setting_wins(void **)
 {
 	struct ufs_option given = { "aws.stsEndpoint", "http://option" };
 	const struct ufs_options o = { .at = &given,
@@ -144,7 +144,7 @@ static void the_most_specific_setting_wins(void **state ATTR_UNUSED)
 	is_configured(S3_STORAGE, &p, NULL);
 }
 
-static void an_s3_host_is_not_used_for_sts(void **state ATTR_UNUSED)
+static void an_s3_host_is_not_used_for_sts(void **)
 {
 	struct s3_profile p = { 0 };
 	char vpc[] = "https://bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com/x";
@@ -158,7 +158,7 @@ static void an_s3_host_is_not_used_for_sts(void **state ATTR_UNUSED)
 	is_configured(S3_TOKENS, &p, NULL);
 }
 
-static void the_environment_overrides_the_profile(void **state ATTR_UNUSED)
+static void the_environment_overrides_the_profile(void **)
 {
 	char yes[] = "true";
 	const struct s3_profile p = { .fips = yes };

@@ -36,7 +36,7 @@ static void on_issued(void *owner, int code, struct s3_keys *keys,
 	loop_uv_stop(f.loop);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .loop = loop_uv_new() };
@@ -48,7 +48,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.issuer)
 		s3_issuer_free(f.issuer);
@@ -106,7 +106,7 @@ static bool was_sent(const char *text)
 	"{\"AccessKeyId\":\"id\",\"SecretAccessKey\":\"swordfish\"," \
 	"\"Token\":\"st\",\"Expiration\":\"2033-05-18T03:33:20Z\"}"
 
-static void a_web_identity_is_a_form(void **state ATTR_UNUSED)
+static void a_web_identity_is_a_form(void **)
 {
 	make_web_identity();
 	answer("200 OK", XML);
@@ -121,7 +121,7 @@ static void a_web_identity_is_a_form(void **state ATTR_UNUSED)
 			     "WebIdentityToken=a.b%2Fc%2Bd"));
 }
 
-static void a_role_is_asked_for_with_other_keys(void **state ATTR_UNUSED)
+static void a_role_is_asked_for_with_other_keys(void **)
 {
 	char id[] = "user", secret[] = "hers", token[] = "t/t";
 	const struct s3_issuer_config container = { .kind = S3_CONTAINER,
@@ -161,7 +161,7 @@ static void a_role_is_asked_for_with_other_keys(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, -EACCES);
 }
 
-static void the_token_is_read_for_each_question(void **state ATTR_UNUSED)
+static void the_token_is_read_for_each_question(void **)
 {
 	make_web_identity();
 	answer("200 OK", XML);
@@ -179,7 +179,7 @@ static void the_token_is_read_for_each_question(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.err.msg, "token: No such file"));
 }
 
-static void a_machine_is_asked_in_three_steps(void **state ATTR_UNUSED)
+static void a_machine_is_asked_in_three_steps(void **)
 {
 	make((struct s3_issuer_config){ .kind = S3_INSTANCE });
 	answer("200 OK", "session==");
@@ -199,7 +199,7 @@ static void a_machine_is_asked_in_three_steps(void **state ATTR_UNUSED)
 			       "X-aws-ec2-metadata-token: session==\r\n"));
 }
 
-static void a_container_shows_its_token(void **state ATTR_UNUSED)
+static void a_container_shows_its_token(void **)
 {
 	make((struct s3_issuer_config){ .kind = S3_CONTAINER,
 					.token = "Basic x" });
@@ -210,7 +210,7 @@ static void a_container_shows_its_token(void **state ATTR_UNUSED)
 	assert_true(was_sent("Authorization: Basic x\r\n"));
 }
 
-static void a_refusal_tells_its_code_and_nothing_else(void **state ATTR_UNUSED)
+static void a_refusal_tells_its_code_and_nothing_else(void **)
 {
 	make_web_identity();
 	answer("400 Bad", "<E><Code>InvalidIdentityToken</Code><Message>"
@@ -236,7 +236,7 @@ static void a_refusal_tells_its_code_and_nothing_else(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, -EACCES);
 }
 
-static void a_server_that_is_gone_may_come_back(void **state ATTR_UNUSED)
+static void a_server_that_is_gone_may_come_back(void **)
 {
 	make_web_identity();
 	http_fake_answer(f.server, "", true);
@@ -246,7 +246,7 @@ static void a_server_that_is_gone_may_come_back(void **state ATTR_UNUSED)
 		f.err.msg, "cannot get credentials from http://127.0.0.1:"));
 }
 
-static void stop(struct timer *t ATTR_UNUSED)
+static void stop(struct timer *)
 {
 	loop_uv_stop(f.loop);
 }
@@ -264,7 +264,7 @@ static void free_while_it_is_asked(void)
 	assert_int_equal(f.calls, 0);
 }
 
-static void it_may_be_freed_while_it_is_asked(void **state ATTR_UNUSED)
+static void it_may_be_freed_while_it_is_asked(void **)
 {
 	const struct s3_issuer_config container = { .kind = S3_CONTAINER,
 						    .url = f.url };

@@ -9,13 +9,13 @@
 
 static struct s3_keys k;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	k = (struct s3_keys){ 0 };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	s3_keys_close(&k);
 	return 0;
@@ -23,7 +23,7 @@ static int teardown(void **state ATTR_UNUSED)
 
 #define SECOND "2033-05-18T03:33:20"
 
-static void a_machines_answer_has_keys(void **state ATTR_UNUSED)
+static void a_machines_answer_has_keys(void **)
 {
 	assert_int_equal(
 		s3_keys_from_json(&k,
@@ -40,7 +40,7 @@ static void a_machines_answer_has_keys(void **state ATTR_UNUSED)
 	assert_int_equal(k.expires, 2000000000);
 }
 
-static void a_services_answer_has_keys(void **state ATTR_UNUSED)
+static void a_services_answer_has_keys(void **)
 {
 	assert_int_equal(
 		s3_keys_from_xml(&k, "<A xmlns=\"x\"><R><Credentials>"
@@ -56,7 +56,7 @@ static void a_services_answer_has_keys(void **state ATTR_UNUSED)
 }
 
 /* Cut anywhere, an answer is refused or whole, and nothing is read beyond. */
-static void half_an_answer_has_none(void **state ATTR_UNUSED)
+static void half_an_answer_has_none(void **)
 {
 	static const char json[] = "{\"AccessKeyId\":\"id\",\"Token\":\"\","
 				   "\"SecretAccessKey\":\"s\\/\"}";
@@ -73,7 +73,7 @@ static void half_an_answer_has_none(void **state ATTR_UNUSED)
 	assert_int_equal(k.expires, 0);
 }
 
-static void what_are_no_keys_is_refused(void **state ATTR_UNUSED)
+static void what_are_no_keys_is_refused(void **)
 {
 	static const char *const none[] = {
 		"",
@@ -97,7 +97,7 @@ static void what_are_no_keys_is_refused(void **state ATTR_UNUSED)
 			 -EBADMSG);
 }
 
-static void equal_keys_may_end_at_different_times(void **state ATTR_UNUSED)
+static void equal_keys_may_end_at_different_times(void **)
 {
 	char id[] = "id", secret[] = "s", token[] = "t";
 	const struct s3_keys a = { id, secret, NULL, 1 };

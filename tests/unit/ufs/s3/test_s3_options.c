@@ -7,17 +7,15 @@
 #include "base/option.h"
 #include "ufs/s3/s3_options.h"
 
-#define GIVEN(...)                                                     \
-	{                                                              \
-		(struct ufs_option[]){ __VA_ARGS__ },                  \
-			sizeof((struct ufs_option[]){ __VA_ARGS__ }) / \
-				sizeof(struct ufs_option),             \
-			s3_option_aliases, "bucket"                    \
-	}
+#define GIVEN(...)                                       \
+	{ (struct ufs_option[]){ __VA_ARGS__ },          \
+	  sizeof((struct ufs_option[]){ __VA_ARGS__ }) / \
+		  sizeof(struct ufs_option),             \
+	  s3_option_aliases, "bucket" }
 
 static struct err err;
 
-static void an_alias_is_found_by_our_name(void **state ATTR_UNUSED)
+static void an_alias_is_found_by_our_name(void **)
 {
 	const struct ufs_options o = GIVEN({ "s3a.accessKeyId", "id" },
 					   { "alluxio.underfs.s3.region", "r" },
@@ -30,7 +28,7 @@ static void an_alias_is_found_by_our_name(void **state ATTR_UNUSED)
 	assert_null(ufs_option_text(&o, "aws.secretKey", NULL));
 }
 
-static void what_is_given_goes_before_the_environment(void **state ATTR_UNUSED)
+static void what_is_given_goes_before_the_environment(void **)
 {
 	const struct ufs_options none = { 0 };
 	const struct ufs_options o = GIVEN({ "s3.region", "given" });
@@ -47,7 +45,7 @@ static void what_is_given_goes_before_the_environment(void **state ATTR_UNUSED)
 	assert_null(ufs_option_text(&none, "s3.region", "ACACHED_TEST"));
 }
 
-static void two_names_of_one_thing_must_agree(void **state ATTR_UNUSED)
+static void two_names_of_one_thing_must_agree(void **)
 {
 	const struct ufs_options same = GIVEN(
 		{ "s3.endpoint", "e" }, { "alluxio.underfs.s3.endpoint", "e" });
@@ -61,7 +59,7 @@ static void two_names_of_one_thing_must_agree(void **state ATTR_UNUSED)
 			    "option but have different values; remove one");
 }
 
-static void what_has_no_effect_is_taken(void **state ATTR_UNUSED)
+static void what_has_no_effect_is_taken(void **)
 {
 	const struct ufs_options o =
 		GIVEN({ "alluxio.underfs.s3.inherit.acl", "false" },
@@ -70,7 +68,7 @@ static void what_has_no_effect_is_taken(void **state ATTR_UNUSED)
 	assert_int_equal(ufs_options_check(&o, &err), 0);
 }
 
-static void values_that_are_none_are_named(void **state ATTR_UNUSED)
+static void values_that_are_none_are_named(void **)
 {
 	const struct ufs_options o =
 		GIVEN({ "alluxio.underfs.s3.threads.max", "many" },
@@ -92,7 +90,7 @@ static void values_that_are_none_are_named(void **state ATTR_UNUSED)
 	assert_true(b && n == 7);
 }
 
-static void what_hadoop_has_for_this_bucket_wins(void **state ATTR_UNUSED)
+static void what_hadoop_has_for_this_bucket_wins(void **)
 {
 	const struct ufs_options o =
 		GIVEN({ "fs.s3a.endpoint", "all" },
@@ -105,8 +103,7 @@ static void what_hadoop_has_for_this_bucket_wins(void **state ATTR_UNUSED)
 	assert_null(ufs_option_text(&o, "s3.region", NULL));
 }
 
-static void every_alias_leads_to_an_option_as_secret_as_itself(
-	void **state ATTR_UNUSED)
+static void every_alias_leads_to_an_option_as_secret_as_itself(void **)
 {
 	const struct ufs_alias *a, *b;
 

@@ -34,7 +34,7 @@ static int run(const char *line, uint64_t limit_ms)
 	return rv;
 }
 
-static void words_are_split_without_expansion(void **state ATTR_UNUSED)
+static void words_are_split_without_expansion(void **)
 {
 	assert_int_equal(run("printf [%s] 'a \\'\"b\\\"\\c\"\t\\ d '' $A ~ #;",
 			     PATIENCE_MS),
@@ -46,7 +46,7 @@ static void words_are_split_without_expansion(void **state ATTR_UNUSED)
 	assert_null(login_command_split("a \"\\"));
 }
 
-static void descriptors_and_signals_are_reset(void **state ATTR_UNUSED)
+static void descriptors_and_signals_are_reset(void **)
 {
 	assert_int_equal(dup2(STDOUT_FILENO, 77), 77);
 	assert_int_equal(run("test ! -e /proc/self/fd/77", PATIENCE_MS), 0);
@@ -60,7 +60,7 @@ static void descriptors_and_signals_are_reset(void **state ATTR_UNUSED)
 	assert_string_equal(err.msg, "it was killed by signal 1");
 }
 
-static void time_and_output_are_bounded(void **state ATTR_UNUSED)
+static void time_and_output_are_bounded(void **)
 {
 	assert_int_equal(run("sleep 1000", 100), -ETIMEDOUT);
 	assert_int_equal(run("yes", PATIENCE_MS), -EMSGSIZE);
@@ -71,14 +71,14 @@ static void time_and_output_are_bounded(void **state ATTR_UNUSED)
 	assert_non_null(strstr(err.msg, "it exited with status 3;"));
 }
 
-static void an_agent_may_keep_the_pipes(void **state ATTR_UNUSED)
+static void an_agent_may_keep_the_pipes(void **)
 {
 	assert_int_equal(run("sh -c 'sleep 100 & echo $!'", PATIENCE_MS), 0);
 	assert_true(atoi(output) > 1);
 	assert_int_equal(kill(atoi(output), SIGKILL), 0);
 }
 
-static void the_output_is_validated(void **state ATTR_UNUSED)
+static void the_output_is_validated(void **)
 {
 	static const char *const wrong[] = {
 		"hush",
@@ -121,7 +121,7 @@ static int await(struct login_process *p, uint64_t *seen)
 	return rv;
 }
 
-static void users_share_each_run(void **state ATTR_UNUSED)
+static void users_share_each_run(void **)
 {
 	const char *line = "sh -c 'printf \"$FORM\" $$'";
 	struct login_process *a = s3_process_open(line),
@@ -142,7 +142,7 @@ static void users_share_each_run(void **state ATTR_UNUSED)
 }
 
 /* The exit status tells the runs apart. */
-static void a_failure_delays_the_next_run(void **state ATTR_UNUSED)
+static void a_failure_delays_the_next_run(void **)
 {
 	struct login_process *p = s3_process_open("sh -c 'exit ${CODE-1}'");
 	const uint64_t start_ms = clock_now_ms();

@@ -15,14 +15,14 @@ static char *dir;
 static struct s3_profile p;
 static struct err err;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	dir = tempdir_make();
 	p = (struct s3_profile){ 0 };
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	s3_profile_close(&p);
 	tempdir_remove(dir);
@@ -42,7 +42,7 @@ static void load(const char *credentials, const char *config, const char *name)
 	s3_profile_place_close(&at);
 }
 
-static void each_file_names_its_sections_its_own_way(void **state ATTR_UNUSED)
+static void each_file_names_its_sections_its_own_way(void **)
 {
 	load("# a comment\n[work]\naws_access_key_id = id \r\n"
 	     "aws_secret_access_key= s+/=\n"
@@ -72,7 +72,7 @@ static void is_read(const char *credentials, const char *config,
 	assert_string_equal(p.region, "eu-west-1");
 }
 
-static void files_may_be_saved_in_any_form(void **state ATTR_UNUSED)
+static void files_may_be_saved_in_any_form(void **)
 {
 	is_read("\xef\xbb\xbf[default]\r\naws_access_key_id = AKID \r\n"
 		"aws_secret_access_key = s+/=#x\r\n",
@@ -88,7 +88,7 @@ static void files_may_be_saved_in_any_form(void **state ATTR_UNUSED)
 		"default");
 }
 
-static void what_is_no_text_is_refused_by_name(void **state ATTR_UNUSED)
+static void what_is_no_text_is_refused_by_name(void **)
 {
 	char nowhere[] = "/no/file", name[] = "default", *path;
 	struct s3_profile_place at = { .credentials = nowhere,
@@ -107,7 +107,7 @@ static void what_is_no_text_is_refused_by_name(void **state ATTR_UNUSED)
 	free(path);
 }
 
-static void settings_may_have_others_below_them(void **state ATTR_UNUSED)
+static void settings_may_have_others_below_them(void **)
 {
 	load("",
 	     "[profile a]\ns3 =\n  endpoint_url = http://not-this\n"
@@ -123,7 +123,7 @@ static void settings_may_have_others_below_them(void **state ATTR_UNUSED)
 	assert_string_equal(p.nested_endpoint, "http://not-this");
 }
 
-static void a_secret_may_have_any_characters(void **state ATTR_UNUSED)
+static void a_secret_may_have_any_characters(void **)
 {
 	load("[a]\naws_access_key_id = id # mine\n"
 	     "aws_secret_access_key = my pass #1\n",
@@ -133,7 +133,7 @@ static void a_secret_may_have_any_characters(void **state ATTR_UNUSED)
 }
 
 /* Docker makes one where the file to be shown is missing. */
-static void a_directory_is_as_good_as_no_file(void **state ATTR_UNUSED)
+static void a_directory_is_as_good_as_no_file(void **)
 {
 	struct s3_profile_place at = { .credentials = dir,
 				       .config = dir,
@@ -144,7 +144,7 @@ static void a_directory_is_as_good_as_no_file(void **state ATTR_UNUSED)
 	assert_false(p.found);
 }
 
-static void the_credentials_file_goes_first(void **state ATTR_UNUSED)
+static void the_credentials_file_goes_first(void **)
 {
 	load("[a]\naws_access_key_id=1\naws_secret_access_key=2\n",
 	     "[profile a]\naws_access_key_id=3\naws_secret_access_key=4\n"
@@ -160,7 +160,7 @@ static void the_credentials_file_goes_first(void **state ATTR_UNUSED)
 	assert_string_equal(p.session_token, "5");
 }
 
-static void a_role_and_keys_of_others_are_seen(void **state ATTR_UNUSED)
+static void a_role_and_keys_of_others_are_seen(void **)
 {
 	load("",
 	     "[profile a]\nrole_arn = arn:aws:iam::1:role/r\n"
@@ -175,7 +175,7 @@ static void a_role_and_keys_of_others_are_seen(void **state ATTR_UNUSED)
 	assert_string_equal(p.source, "a");
 }
 
-static void options_say_where_a_profile_is(void **state ATTR_UNUSED)
+static void options_say_where_a_profile_is(void **)
 {
 	const struct ufs_options none = { 0 };
 	struct ufs_option given[] = { { "aws.profile", "p" },
@@ -208,7 +208,7 @@ static void options_say_where_a_profile_is(void **state ATTR_UNUSED)
 	s3_profile_place_close(&at);
 }
 
-static void a_file_that_is_replaced_has_another_stamp(void **state ATTR_UNUSED)
+static void a_file_that_is_replaced_has_another_stamp(void **)
 {
 	char *path = mem_str(tempdir_file(dir, "f", "one"));
 	char *other = mem_str(tempdir_file(dir, "g", "two"));

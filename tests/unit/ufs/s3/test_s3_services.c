@@ -43,7 +43,7 @@ static void on_done(struct ufs_req *req, ssize_t result)
 	loop_uv_stop(f.env.loop);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	char endpoint[64];
 	const struct ufs_option options[] = {
@@ -73,7 +73,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	ufs_req_close(&f.req);
 	f.ufs->ops->close(f.ufs);
@@ -145,8 +145,7 @@ static void read_whole(ssize_t result)
 		assert_memory_equal(f.buf, "0123456789", 10);
 }
 
-static void whole_objects_are_asked_for_without_a_range(
-	void **state ATTR_UNUSED)
+static void whole_objects_are_asked_for_without_a_range(void **)
 {
 	uint64_t checked = metric_value(METRIC_ufs_checked);
 	uint64_t unchecked = metric_value(METRIC_ufs_unchecked);
@@ -163,7 +162,7 @@ static void whole_objects_are_asked_for_without_a_range(
 }
 
 /* The checksums that boto3 uploads, that Amazon adds, and that Google sends. */
-static void every_service_has_its_own_checksum(void **state ATTR_UNUSED)
+static void every_service_has_its_own_checksum(void **)
 {
 	static const char *const fields[] = {
 		ETAG "x-amz-checksum-crc32: poTHxg==\r\n",
@@ -186,7 +185,7 @@ static void every_service_has_its_own_checksum(void **state ATTR_UNUSED)
 }
 
 /* The object is longer than the master believes, or its length is corrupt. */
-static void another_length_is_asked_for_in_a_range(void **state ATTR_UNUSED)
+static void another_length_is_asked_for_in_a_range(void **)
 {
 	answer("200 OK", ETAG, "0123456789a");
 	answer("206 Part", ETAG "Content-Range: bytes 0-9/11\r\n",
@@ -198,8 +197,7 @@ static void another_length_is_asked_for_in_a_range(void **state ATTR_UNUSED)
 	read_whole(ERR_CHANGED);
 }
 
-static void a_server_without_lengths_gets_range_requests(
-	void **state ATTR_UNUSED)
+static void a_server_without_lengths_gets_range_requests(void **)
 {
 	int i;
 
@@ -223,7 +221,7 @@ static void a_server_without_lengths_gets_range_requests(
 
 /* Google decompresses objects with Content-Encoding: gzip, and sends no
  * length. */
-static void compressed_objects_are_read_as_stored(void **state ATTR_UNUSED)
+static void compressed_objects_are_read_as_stored(void **)
 {
 	http_fake_answer(f.server, UNPACKED "long and decompressed", true);
 	answer("200 OK", ETAG "Content-Encoding: gzip\r\n", "0123456789");
@@ -235,7 +233,7 @@ static void compressed_objects_are_read_as_stored(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 3);
 }
 
-static void compressed_objects_have_a_size(void **state ATTR_UNUSED)
+static void compressed_objects_have_a_size(void **)
 {
 	http_fake_answer(f.server, UNPACKED, true);
 	http_fake_answer(
@@ -246,7 +244,7 @@ static void compressed_objects_have_a_size(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.stat.size, 77);
 }
 
-static void a_head_without_a_length_is_not_fatal(void **state ATTR_UNUSED)
+static void a_head_without_a_length_is_not_fatal(void **)
 {
 	http_fake_answer(f.server,
 			 "HTTP/1.1 200 OK\r\nConnection: close\r\n" ETAG "\r\n",
@@ -259,7 +257,7 @@ static void a_head_without_a_length_is_not_fatal(void **state ATTR_UNUSED)
 
 /* Errors. */
 
-static void a_code_counts_more_than_its_status(void **state ATTR_UNUSED)
+static void a_code_counts_more_than_its_status(void **)
 {
 	static const struct {
 		const char *status, *xml;
@@ -301,7 +299,7 @@ static void a_code_counts_more_than_its_status(void **state ATTR_UNUSED)
 	}
 }
 
-static void directory_buckets_are_refused(void **state ATTR_UNUSED)
+static void directory_buckets_are_refused(void **)
 {
 	const struct ufs_option option = { "s3.endpoint",
 					   "https://s3.amazonaws.com" };
@@ -317,7 +315,7 @@ static void directory_buckets_are_refused(void **state ATTR_UNUSED)
 }
 
 /* The driver must not blame an unsupported header and retry without it. */
-static void expired_keys_cost_one_request(void **state ATTR_UNUSED)
+static void expired_keys_cost_one_request(void **)
 {
 	answer("400 Bad", "", ERROR("ExpiredToken", ""));
 	run(f.ufs->ops->read);
@@ -325,7 +323,7 @@ static void expired_keys_cost_one_request(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 1);
 }
 
-static void a_400_to_a_head_is_explained_by_a_get(void **state ATTR_UNUSED)
+static void a_400_to_a_head_is_explained_by_a_get(void **)
 {
 	answer_head("400 Bad", "x-amz-bucket-region: us-east-1\r\n");
 	answer("400 Bad", "", ERROR("ExpiredToken", ""));
@@ -334,7 +332,7 @@ static void a_400_to_a_head_is_explained_by_a_get(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.req.err.msg, "ExpiredToken"));
 }
 
-static void an_error_may_come_as_a_listing(void **state ATTR_UNUSED)
+static void an_error_may_come_as_a_listing(void **)
 {
 	f.req.path = "";
 	answer("200 OK", "", ERROR("InternalError", "Try again."));
@@ -349,7 +347,7 @@ static void an_error_may_come_as_a_listing(void **state ATTR_UNUSED)
 }
 
 /* A false "not found" would discard cached data. */
-static void a_404_from_a_proxy_is_not_a_missing_object(void **state ATTR_UNUSED)
+static void a_404_from_a_proxy_is_not_a_missing_object(void **)
 {
 	static const char page[] = "404 page not found";
 
@@ -373,7 +371,7 @@ static void a_404_from_a_proxy_is_not_a_missing_object(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, -EIO);
 }
 
-static void proxies_have_statuses_of_their_own(void **state ATTR_UNUSED)
+static void proxies_have_statuses_of_their_own(void **)
 {
 	f.req.path = "";
 	answer("520 Unknown", "", "");
@@ -382,7 +380,7 @@ static void proxies_have_statuses_of_their_own(void **state ATTR_UNUSED)
 }
 
 /* Ceph does this when the credentials may list only some prefixes. */
-static void a_head_of_a_missing_key_may_be_forbidden(void **state ATTR_UNUSED)
+static void a_head_of_a_missing_key_may_be_forbidden(void **)
 {
 	answer_head("403 No", "");
 	answer("200 OK", "", LISTING(OBJECT("k/a")));
@@ -411,7 +409,7 @@ static void a_head_of_a_missing_key_may_be_forbidden(void **state ATTR_UNUSED)
 
 /* Listings. */
 
-static void incomplete_entries_are_skipped(void **state ATTR_UNUSED)
+static void incomplete_entries_are_skipped(void **)
 {
 	f.req.path = "";
 	list(LISTING("<Contents><Key>x</Key><Size>1</Size></Contents>"
@@ -423,7 +421,7 @@ static void incomplete_entries_are_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.skipped, 3);
 }
 
-static void keys_outside_the_prefix_are_skipped(void **state ATTR_UNUSED)
+static void keys_outside_the_prefix_are_skipped(void **)
 {
 	f.req.path = "dir";
 	list(LISTING(OBJECT("dir/a") OBJECT("else")));
@@ -432,7 +430,7 @@ static void keys_outside_the_prefix_are_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.skipped, 1);
 }
 
-static void a_server_may_ignore_the_delimiter(void **state ATTR_UNUSED)
+static void a_server_may_ignore_the_delimiter(void **)
 {
 	f.req.path = "dir";
 	list(LISTING(OBJECT("dir/") OBJECT("dir/a") OBJECT("dir/b/") OBJECT(
@@ -446,7 +444,7 @@ static void a_server_may_ignore_the_delimiter(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.skipped, 0);
 }
 
-static void a_file_hides_a_directory_with_a_warning(void **state ATTR_UNUSED)
+static void a_file_hides_a_directory_with_a_warning(void **)
 {
 	f.req.path = "dir";
 	list(LISTING(OBJECT("dir/data") PREFIX("dir/data/")));
@@ -455,7 +453,7 @@ static void a_file_hides_a_directory_with_a_warning(void **state ATTR_UNUSED)
 }
 
 /* Huawei's OBS supports only version 1 of ListObjects, as Ceph once did. */
-static void a_page_without_a_token_is_followed(void **state ATTR_UNUSED)
+static void a_page_without_a_token_is_followed(void **)
 {
 	f.req.path = "";
 	list(LISTING("<IsTruncated>true</IsTruncated><NextMarker>a+b/"
@@ -473,7 +471,7 @@ static void a_page_without_a_token_is_followed(void **state ATTR_UNUSED)
 	assert_false(f.req.more);
 }
 
-static void a_token_implies_more_pages(void **state ATTR_UNUSED)
+static void a_token_implies_more_pages(void **)
 {
 	f.req.path = "";
 	list(LISTING("<NextContinuationToken>t</NextContinuationToken>" OBJECT(
@@ -484,7 +482,7 @@ static void a_token_implies_more_pages(void **state ATTR_UNUSED)
 	assert_false(f.req.more);
 }
 
-static void a_looping_listing_fails(void **state ATTR_UNUSED)
+static void a_looping_listing_fails(void **)
 {
 	static const char *const tokens[] = { "t", "u", "v" };
 	char *xml;
@@ -507,7 +505,7 @@ static void a_looping_listing_fails(void **state ATTR_UNUSED)
 }
 
 /* The storage advances the cursor on its side, so the token stays the same. */
-static void one_token_may_lead_through_all_pages(void **state ATTR_UNUSED)
+static void one_token_may_lead_through_all_pages(void **)
 {
 	char *xml;
 	int i;
@@ -521,7 +519,7 @@ static void one_token_may_lead_through_all_pages(void **state ATTR_UNUSED)
 	}
 }
 
-static void an_empty_page_is_not_the_last(void **state ATTR_UNUSED)
+static void an_empty_page_is_not_the_last(void **)
 {
 	answer_head("404 None", "");
 	answer("200 OK", "", LISTING(MORE("t")));

@@ -33,7 +33,7 @@ static void check(const char *bytes, int code)
 			 code);
 }
 
-static void crc32c_is_checked(void **state ATTR_UNUSED)
+static void crc32c_is_checked(void **)
 {
 	assert_int_equal(take(S3_VERIFY_CRC32C, CRC_OF_123456789, "x", false),
 			 S3_VERIFY_CRC32C);
@@ -46,7 +46,7 @@ static void crc32c_is_checked(void **state ATTR_UNUSED)
 	check("", -EIO);
 }
 
-static void other_crcs_are_checked(void **state ATTR_UNUSED)
+static void other_crcs_are_checked(void **)
 {
 	static const struct {
 		struct s3_answer answer;
@@ -72,7 +72,7 @@ static void other_crcs_are_checked(void **state ATTR_UNUSED)
 	}
 }
 
-static void md5_is_checked_where_the_etag_is_one(void **state ATTR_UNUSED)
+static void md5_is_checked_where_the_etag_is_one(void **)
 {
 	assert_int_equal(take(S3_VERIFY_MD5, "", MD5_OF_123456789, false),
 			 S3_VERIFY_MD5);
@@ -91,14 +91,14 @@ static void md5_is_checked_where_the_etag_is_one(void **state ATTR_UNUSED)
 			 S3_VERIFY_NONE);
 }
 
-static void crc32c_goes_before_md5(void **state ATTR_UNUSED)
+static void crc32c_goes_before_md5(void **)
 {
 	assert_int_equal(
 		take(S3_VERIFY_MD5, CRC_OF_123456789, MD5_OF_123456789, false),
 		S3_VERIFY_CRC32C);
 }
 
-static void what_is_not_wanted_is_not_looked_at(void **state ATTR_UNUSED)
+static void what_is_not_wanted_is_not_looked_at(void **)
 {
 	assert_int_equal(
 		take(S3_VERIFY_NONE, CRC_OF_123456789, MD5_OF_123456789, false),
@@ -108,7 +108,7 @@ static void what_is_not_wanted_is_not_looked_at(void **state ATTR_UNUSED)
 			 S3_VERIFY_NONE);
 }
 
-static void what_is_no_crc32c_of_the_bytes_is_ignored(void **state ATTR_UNUSED)
+static void what_is_no_crc32c_of_the_bytes_is_ignored(void **)
 {
 	static const char *const bad[] = { "4waSgw==-2", "4waSgw",   "4wa*gw==",
 					   "========",   "4waSgwAA", "=" };
@@ -119,7 +119,7 @@ static void what_is_no_crc32c_of_the_bytes_is_ignored(void **state ATTR_UNUSED)
 				 S3_VERIFY_NONE);
 }
 
-static void words_have_their_meaning(void **state ATTR_UNUSED)
+static void words_have_their_meaning(void **)
 {
 	enum s3_verify v = S3_VERIFY_MD5;
 

@@ -24,13 +24,13 @@ static const char page[] =
 
 static struct s3_xml *x;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	x = s3_xml_new();
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	s3_xml_free(x);
 	return 0;
@@ -61,7 +61,7 @@ static void check_page(void)
 	assert_string_equal(l->next, "1ueG/+=");
 }
 
-static void a_page_is_read_in_any_pieces(void **state ATTR_UNUSED)
+static void a_page_is_read_in_any_pieces(void **)
 {
 	size_t size, at, n;
 
@@ -77,7 +77,7 @@ static void a_page_is_read_in_any_pieces(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_page_that_is_not_whole_is_none(void **state ATTR_UNUSED)
+static void a_page_that_is_not_whole_is_none(void **)
 {
 	size_t len;
 
@@ -88,8 +88,7 @@ static void a_page_that_is_not_whole_is_none(void **state ATTR_UNUSED)
 	}
 }
 
-static void names_are_decoded_only_if_they_were_encoded(
-	void **state ATTR_UNUSED)
+static void names_are_decoded_only_if_they_were_encoded(void **)
 {
 	assert_int_equal(parse("<ListBucketResult><Contents><Key>a+b%2F</Key>"
 			       "<ETag>x</ETag></Contents></ListBucketResult>"),
@@ -98,7 +97,7 @@ static void names_are_decoded_only_if_they_were_encoded(
 	assert_false(s3_xml_listing(x)->truncated);
 }
 
-static void an_error_has_code_message_and_region(void **state ATTR_UNUSED)
+static void an_error_has_code_message_and_region(void **)
 {
 	const struct s3_error *e = s3_xml_error(x);
 
@@ -115,7 +114,7 @@ static void an_error_has_code_message_and_region(void **state ATTR_UNUSED)
 	assert_string_equal(e->message, "");
 }
 
-static void what_could_mislead_is_refused(void **state ATTR_UNUSED)
+static void what_could_mislead_is_refused(void **)
 {
 	static const char *const bad[] = {
 		"",
@@ -136,7 +135,7 @@ static void what_could_mislead_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(parse("<ListBucketResult/>"), S3_ROOT_LISTING);
 }
 
-static void a_text_without_end_is_refused(void **state ATTR_UNUSED)
+static void a_text_without_end_is_refused(void **)
 {
 	char a[4096];
 	int i, rv = 0;
@@ -150,7 +149,7 @@ static void a_text_without_end_is_refused(void **state ATTR_UNUSED)
 	assert_true(i < 10);
 }
 
-static void depth_has_an_end(void **state ATTR_UNUSED)
+static void depth_has_an_end(void **)
 {
 	int i, rv = 0;
 
@@ -160,7 +159,7 @@ static void depth_has_an_end(void **state ATTR_UNUSED)
 	assert_true(i < 100);
 }
 
-static void keys_with_a_nul_are_set_aside(void **state ATTR_UNUSED)
+static void keys_with_a_nul_are_set_aside(void **)
 {
 	const struct keys_listing *l = s3_xml_listing(x);
 
@@ -185,7 +184,7 @@ static void keys_with_a_nul_are_set_aside(void **state ATTR_UNUSED)
 			 S3_ROOT_NONE);
 }
 
-static void characters_that_xml_forbids_are_taken(void **state ATTR_UNUSED)
+static void characters_that_xml_forbids_are_taken(void **)
 {
 	const struct keys_listing *l = s3_xml_listing(x);
 

@@ -43,7 +43,7 @@ static void on_done(struct ufs_req *req, ssize_t result)
 	loop_uv_stop(f.env.loop);
 }
 
-static void on_progress(struct ufs_req *req ATTR_UNUSED, size_t n)
+static void on_progress(struct ufs_req *, size_t n)
 {
 	assert_true(n > f.progress && n <= sizeof(f.buf));
 	f.progress = n;
@@ -62,7 +62,7 @@ static void run(op_fn op)
 	assert_int_equal(f.calls, 1);
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	struct ufs_option options[] = {
 		{ "s3.endpoint", f.endpoint },
@@ -91,7 +91,7 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	ufs_req_close(&f.req);
 	f.ufs->ops->close(f.ufs);
@@ -114,7 +114,7 @@ static void answer(const char *status, const char *fields)
 #define ETAG  "ETag: \"v\"\r\n"
 #define RANGE "Content-Range: bytes 100-109/1000\r\n"
 
-static void a_read_fills_the_buffer(void **state ATTR_UNUSED)
+static void a_read_fills_the_buffer(void **)
 {
 	answer("206 Partial", ETAG RANGE);
 	run(f.ufs->ops->read);
@@ -137,7 +137,7 @@ static void check_refused(ssize_t code)
 	assert_int_equal(http_fake_waiting(f.server), 0);
 }
 
-static void a_server_without_if_match_is_found_out(void **state ATTR_UNUSED)
+static void a_server_without_if_match_is_found_out(void **)
 {
 	static const char *const fields[] = { "ETag: \"w\"\r\n" RANGE, RANGE,
 					      "ETag: \"vv\"\r\n" RANGE,
@@ -151,7 +151,7 @@ static void a_server_without_if_match_is_found_out(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_server_that_ignores_the_id_is_found_out(void **state ATTR_UNUSED)
+static void a_server_that_ignores_the_id_is_found_out(void **)
 {
 	assert_true(ufs_version_pin(&f.version, "a+/&"));
 	answer("206 Partial", "ETag: \"w\"\r\n" RANGE);
@@ -163,7 +163,7 @@ static void a_server_that_ignores_the_id_is_found_out(void **state ATTR_UNUSED)
 		strstr(http_fake_head(f.server), "If-Match: \"v\"\r\n"));
 }
 
-static void a_strict_read_sends_no_head(void **state ATTR_UNUSED)
+static void a_strict_read_sends_no_head(void **)
 {
 	const struct ufs_option options[] = {
 		{ "s3.endpoint", f.endpoint },
@@ -181,7 +181,7 @@ static void a_strict_read_sends_no_head(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 1);
 }
 
-static void an_id_is_never_cut(void **state ATTR_UNUSED)
+static void an_id_is_never_cut(void **)
 {
 	char id[127] = "";
 
@@ -193,7 +193,7 @@ static void an_id_is_never_cut(void **state ATTR_UNUSED)
 	assert_int_equal(ufs_version_live(&f.version).len, 1);
 }
 
-static void a_version_cannot_add_a_header(void **state ATTR_UNUSED)
+static void a_version_cannot_add_a_header(void **)
 {
 	f.version = (struct ufs_version){ 11, "v\rX: 1\nX: 1" };
 	answer("206 Partial", ETAG RANGE);
@@ -202,14 +202,14 @@ static void a_version_cannot_add_a_header(void **state ATTR_UNUSED)
 	assert_null(strstr(http_fake_head(f.server), "X: 1"));
 }
 
-static void an_etag_without_quotes_is_the_same(void **state ATTR_UNUSED)
+static void an_etag_without_quotes_is_the_same(void **)
 {
 	answer("206 Partial", "ETag: v\r\n" RANGE);
 	run(f.ufs->ops->read);
 	assert_int_equal(f.result, 10);
 }
 
-static void another_range_than_asked_for_is_refused(void **state ATTR_UNUSED)
+static void another_range_than_asked_for_is_refused(void **)
 {
 	static const char *const fields[] = {
 		ETAG "Content-Range: bytes 0-9/1000\r\n",
@@ -228,7 +228,7 @@ static void another_range_than_asked_for_is_refused(void **state ATTR_UNUSED)
 	check_refused(-EIO);
 }
 
-static void rclone_sends_a_range_with_status_200(void **state ATTR_UNUSED)
+static void rclone_sends_a_range_with_status_200(void **)
 {
 	answer("200 OK", ETAG RANGE "Access-Control-Allow-Headers: "
 				    "x-amz-meta-from, x-amz-meta-private\r\n");
@@ -237,7 +237,7 @@ static void rclone_sends_a_range_with_status_200(void **state ATTR_UNUSED)
 	assert_int_equal(f.req.stat.size, 1000);
 }
 
-static void a_wrong_length_is_asked_for_again(void **state ATTR_UNUSED)
+static void a_wrong_length_is_asked_for_again(void **)
 {
 	static const char *const fields[] = {
 		ETAG "Content-Range: bytes 100-108/1000\r\n",
@@ -260,7 +260,7 @@ static void a_wrong_length_is_asked_for_again(void **state ATTR_UNUSED)
 }
 
 /* More than was announced: the rest of it is no answer to the next request. */
-static void bytes_behind_a_body_are_no_answer(void **state ATTR_UNUSED)
+static void bytes_behind_a_body_are_no_answer(void **)
 {
 	int i;
 
@@ -279,7 +279,7 @@ static void bytes_behind_a_body_are_no_answer(void **state ATTR_UNUSED)
 	}
 }
 
-static void all_of_a_small_object_is_a_good_answer(void **state ATTR_UNUSED)
+static void all_of_a_small_object_is_a_good_answer(void **)
 {
 	f.req.offset = 0;
 	answer("200 OK", ETAG);
@@ -293,7 +293,7 @@ static void all_of_a_small_object_is_a_good_answer(void **state ATTR_UNUSED)
 	check_refused(-EIO);
 }
 
-static void a_stall_of_the_server_is_no_end(void **state ATTR_UNUSED)
+static void a_stall_of_the_server_is_no_end(void **)
 {
 	/* the head, half of the body, then the connection breaks */
 	http_fake_answer(
@@ -312,7 +312,7 @@ static void a_stall_of_the_server_is_no_end(void **state ATTR_UNUSED)
 		strstr(http_fake_head(f.server), "Range: bytes=105-109\r\n"));
 }
 
-static void the_rest_of_another_version_is_refused(void **state ATTR_UNUSED)
+static void the_rest_of_another_version_is_refused(void **)
 {
 	http_fake_answer(
 		f.server,
@@ -329,7 +329,7 @@ static void the_rest_of_another_version_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(f.progress, 5);
 }
 
-static void what_is_no_s3_server_gets_a_hint(void **state ATTR_UNUSED)
+static void what_is_no_s3_server_gets_a_hint(void **)
 {
 	f.req.path = "";
 	http_fake_answer(f.server,
@@ -369,7 +369,7 @@ static void listed(const char *xml)
 	"</Contents>"
 #define PREFIX(p) "<CommonPrefixes><Prefix>" p "</Prefix></CommonPrefixes>"
 
-static void a_damaged_listing_is_asked_for_again(void **state ATTR_UNUSED)
+static void a_damaged_listing_is_asked_for_again(void **)
 {
 	static const char *const damaged[] = {
 		"<ListBucketResult>" OBJECT("x") "</ListBucketResulT>",
@@ -393,7 +393,7 @@ static void a_damaged_listing_is_asked_for_again(void **state ATTR_UNUSED)
 		"s3://bucket/: the bucket listing is malformed (2 attempts)");
 }
 
-static void keys_that_were_not_asked_for_are_refused(void **state ATTR_UNUSED)
+static void keys_that_were_not_asked_for_are_refused(void **)
 {
 	f.req.path = "dir";
 	listed("<ListBucketResult>" OBJECT("other") "</ListBucketResult>");
@@ -407,7 +407,7 @@ static void keys_that_were_not_asked_for_are_refused(void **state ATTR_UNUSED)
 	assert_string_equal(f.names, "a b/ ");
 }
 
-static void a_file_hides_its_directory_on_a_later_page(void **state ATTR_UNUSED)
+static void a_file_hides_its_directory_on_a_later_page(void **)
 {
 	f.req.path = "";
 	listed("<ListBucketResult><IsTruncated>true</IsTruncated>"
@@ -425,7 +425,7 @@ static void a_file_hides_its_directory_on_a_later_page(void **state ATTR_UNUSED)
 	assert_null(f.req.token);
 }
 
-static void the_regions_name_is_passed_on(void **state ATTR_UNUSED)
+static void the_regions_name_is_passed_on(void **)
 {
 	f.req.path = "";
 	http_fake_answer(f.server,
@@ -447,7 +447,7 @@ static void the_regions_name_is_passed_on(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.req.err.msg, "set s3.region=eu-west-1"));
 }
 
-static void what_asks_for_patience_is_asked_again(void **state ATTR_UNUSED)
+static void what_asks_for_patience_is_asked_again(void **)
 {
 	static const char *const first[] = { "429 Many", "500 Oops", "503 Slow",
 					     "504 Late", "408 Late" };
@@ -465,7 +465,7 @@ static void what_asks_for_patience_is_asked_again(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_waiting(f.server), 0);
 }
 
-static void retry_after_is_ignored(void **state ATTR_UNUSED)
+static void retry_after_is_ignored(void **)
 {
 	uint64_t before = loop_now_ms(f.env.loop);
 
@@ -476,7 +476,7 @@ static void retry_after_is_ignored(void **state ATTR_UNUSED)
 	assert_true(loop_now_ms(f.env.loop) - before < 25000);
 }
 
-static void a_timeout_of_the_storage_is_eio(void **state ATTR_UNUSED)
+static void a_timeout_of_the_storage_is_eio(void **)
 {
 	answer("504 Late", "");
 	answer("408 Late", "");
@@ -488,8 +488,7 @@ static void a_timeout_of_the_storage_is_eio(void **state ATTR_UNUSED)
 #define WHOLE "Content-Range: bytes 0-9/10\r\n"
 #define CRC   "x-amz-checksum-crc32c: KAwGng==\r\n" /* of 0123456789 */
 
-static void wrong_bytes_are_found_out_and_fetched_again(
-	void **state ATTR_UNUSED)
+static void wrong_bytes_are_found_out_and_fetched_again(void **)
 {
 	f.req.offset = 0;
 	http_fake_answer(f.server,
@@ -505,7 +504,7 @@ static void wrong_bytes_are_found_out_and_fetched_again(
 			       "x-amz-checksum-mode: ENABLED\r\n"));
 }
 
-static void bytes_that_stay_wrong_are_an_error(void **state ATTR_UNUSED)
+static void bytes_that_stay_wrong_are_an_error(void **)
 {
 	int i;
 
@@ -526,7 +525,7 @@ static void bytes_that_stay_wrong_are_an_error(void **state ATTR_UNUSED)
 }
 
 /* The second half has no checksum of its own. */
-static void what_broke_off_is_checked_as_one(void **state ATTR_UNUSED)
+static void what_broke_off_is_checked_as_one(void **)
 {
 	f.req.offset = 0;
 	f.req.attempts = 3;
@@ -547,7 +546,7 @@ static void what_broke_off_is_checked_as_one(void **state ATTR_UNUSED)
 		strstr(http_fake_head(f.server), "Range: bytes=0-9\r\n"));
 }
 
-static void a_part_of_an_object_has_no_checksum(void **state ATTR_UNUSED)
+static void a_part_of_an_object_has_no_checksum(void **)
 {
 	answer("206 Partial", ETAG RANGE CRC);
 	run(f.ufs->ops->read);
@@ -564,7 +563,7 @@ static void a_part_of_an_object_has_no_checksum(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, 10);
 }
 
-static void statuses_have_their_errno(void **state ATTR_UNUSED)
+static void statuses_have_their_errno(void **)
 {
 	static const struct {
 		const char *status;
@@ -588,7 +587,7 @@ static void statuses_have_their_errno(void **state ATTR_UNUSED)
 	assert_int_equal(f.result, -EIO);
 }
 
-static void a_stat_without_a_version_fails(void **state ATTR_UNUSED)
+static void a_stat_without_a_version_fails(void **)
 {
 	char etag[200];
 
@@ -624,7 +623,7 @@ static bool was_sent(const char *text)
 	return strstr(http_fake_head(f.server), text) != NULL;
 }
 
-static void tokens_and_payers_are_signed(void **state ATTR_UNUSED)
+static void tokens_and_payers_are_signed(void **)
 {
 	const struct ufs_option keys[] = { { "aws.accessKeyId", "id" },
 					   { "aws.secretKey", "secret" },
@@ -654,12 +653,12 @@ static void write_keys(const char *dir, const char *id)
 	free(text);
 }
 
-static void replace_keys(struct ufs_req *req ATTR_UNUSED, size_t n ATTR_UNUSED)
+static void replace_keys(struct ufs_req *, size_t)
 {
 	write_keys(f.dir, "second");
 }
 
-static void a_read_goes_on_with_other_keys(void **state ATTR_UNUSED)
+static void a_read_goes_on_with_other_keys(void **)
 {
 	struct ufs_option file = { "aws.credentialsFile", NULL };
 	char *path;

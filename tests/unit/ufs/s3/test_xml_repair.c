@@ -7,7 +7,7 @@
 static struct xml_repair m;
 static struct text out;
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	xml_repair_close(&m);
 	m = (struct xml_repair){ 0 };
@@ -15,7 +15,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	return 0;
 }
@@ -49,7 +49,7 @@ static void check(const char *in, const char *wanted)
 	}
 }
 
-static void what_xml_knows_passes(void **state ATTR_UNUSED)
+static void what_xml_knows_passes(void **)
 {
 	check("", "");
 	check("<a>text &amp; &quot;&lt;&#38;&#x26;&#9;&#xA;&#xd;</a>",
@@ -61,7 +61,7 @@ static void what_xml_knows_passes(void **state ATTR_UNUSED)
 	check("&#0;&#x0;", "&#0;&#x0;"); /* the parser refuses them */
 }
 
-static void what_xml_forbids_becomes_an_instruction(void **state ATTR_UNUSED)
+static void what_xml_forbids_becomes_an_instruction(void **)
 {
 	check("a&#x01;b", "a<?c 1?>b");
 	check("&#x1f;&#X1;&#31;", "<?c 1f?>&#X1;<?c 1f?>");

@@ -23,7 +23,7 @@ static struct fixture {
 	ssize_t rv;
 } f;
 
-static int setup(void **state ATTR_UNUSED)
+static int setup(void **)
 {
 	signal(SIGPIPE, SIG_IGN);
 	f = (struct fixture){ .env.loop = loop_uv_new() };
@@ -31,7 +31,7 @@ static int setup(void **state ATTR_UNUSED)
 	return workpool_new(&f.env.pool, "ufs", 0);
 }
 
-static int teardown(void **state ATTR_UNUSED)
+static int teardown(void **)
 {
 	if (f.ufs)
 		f.ufs->ops->close(f.ufs);
@@ -102,7 +102,7 @@ static void look_up(const char *path, size_t size)
 	"{\"name\":\"" #n "\",\"type\":\"file\",\"size\":" #n \
 	",\"mtime\":\"" DATE "\"}"
 
-static void a_lookup_invalidates_the_cached_listing(void **state ATTR_UNUSED)
+static void a_lookup_invalidates_the_cached_listing(void **)
 {
 	static const char rows[] = "[" ROW(1) "," ROW(2) "," ROW(3) "]";
 	struct ufs_req req = { .path = "", .limit = 1 };
@@ -126,7 +126,7 @@ static void a_lookup_invalidates_the_cached_listing(void **state ATTR_UNUSED)
 	assert_false(req.more);
 }
 
-static void a_page_is_cancelled_with_its_stats(void **state ATTR_UNUSED)
+static void a_page_is_cancelled_with_its_stats(void **)
 {
 	struct ufs_req req = { .path = "" };
 
@@ -139,7 +139,7 @@ static void a_page_is_cancelled_with_its_stats(void **state ATTR_UNUSED)
 	run(-ECANCELED);
 }
 
-static void a_list_is_read_once_without_head(void **state ATTR_UNUSED)
+static void a_list_is_read_once_without_head(void **)
 {
 	struct ufs_req req = { .path = "d" };
 
@@ -154,7 +154,7 @@ static void a_list_is_read_once_without_head(void **state ATTR_UNUSED)
 	run(0);
 }
 
-static void a_lookup_overtakes_the_stats_of_a_page(void **state ATTR_UNUSED)
+static void a_lookup_overtakes_the_stats_of_a_page(void **)
 {
 	static const char page[] =
 		"<title>Index of</title><a href=a><a href=b></html>";
@@ -174,7 +174,7 @@ static void a_lookup_overtakes_the_stats_of_a_page(void **state ATTR_UNUSED)
 	run(0);
 }
 
-static void a_token_outlives_its_instance(void **state ATTR_UNUSED)
+static void a_token_outlives_its_instance(void **)
 {
 	static const char mine[] =
 		"<title>Index of</title><a href=a/><a href=b/></html>";
@@ -200,7 +200,7 @@ static void a_token_outlives_its_instance(void **state ATTR_UNUSED)
 	ufs_req_close(&other);
 }
 
-static void a_download_serves_before_it_ends(void **state ATTR_UNUSED)
+static void a_download_serves_before_it_ends(void **)
 {
 	struct ufs_req req = { .path = "f",
 			       .offset = 2,
@@ -224,7 +224,7 @@ static void a_download_serves_before_it_ends(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 4);
 }
 
-static void a_file_too_large_to_spool_fails(void **state ATTR_UNUSED)
+static void a_file_too_large_to_spool_fails(void **)
 {
 	struct ufs_req req = {
 		.path = "f", .len = 1, .buf = f.bytes, .version = &f.version
@@ -246,7 +246,7 @@ static void a_file_too_large_to_spool_fails(void **state ATTR_UNUSED)
 		&container_of(f.ufs, struct web_mount, ufs)->spools));
 }
 
-static void bad_options_are_refused(void **state ATTR_UNUSED)
+static void bad_options_are_refused(void **)
 {
 	assert_int_equal(open_with("http.password", "p"), -EINVAL);
 	assert_int_equal(open_with("http.token", "t\n"), -EINVAL);

@@ -65,7 +65,7 @@ static void assert_refused(reader_fn reader, const char *document,
 	web_names_close(&names);
 }
 
-static void only_links_into_the_directory_count(void **state ATTR_UNUSED)
+static void only_links_into_the_directory_count(void **)
 {
 	assert_names(index_read,
 		     "<TITLE>Index of /</TITLE><a href=\"../\"><a href=/>"
@@ -88,7 +88,7 @@ static void only_links_into_the_directory_count(void **state ATTR_UNUSED)
 #define ROW(name, rest) \
 	"{\"name\":\"" name "\",\"mtime\":\"" DATE "\",\"type\":" rest "}"
 
-static void nginx_json_has_sizes(void **state ATTR_UNUSED)
+static void nginx_json_has_sizes(void **)
 {
 	assert_names(index_read, "[" ROW("f", "\"file\",\"size\":7") "]",
 		     "f:7;");
@@ -104,7 +104,7 @@ static void nginx_json_has_sizes(void **state ATTR_UNUSED)
 	"</prop></propstat></response></multistatus>"
 #define LENGTH(n) "<getcontentlength>" n "</getcontentlength>"
 
-static void propfind_responses_are_parsed(void **state ATTR_UNUSED)
+static void propfind_responses_are_parsed(void **)
 {
 	assert_names(
 		web_dav_read,
@@ -123,7 +123,7 @@ static void propfind_responses_are_parsed(void **state ATTR_UNUSED)
 	assert_refused(web_dav_read, "<multistatus>", "not valid XML");
 }
 
-static void urls_are_named_without_their_secrets(void **state ATTR_UNUSED)
+static void urls_are_named_without_their_secrets(void **)
 {
 	assert_names(
 		urls_read,
@@ -138,7 +138,7 @@ static void urls_are_named_without_their_secrets(void **state ATTR_UNUSED)
 	assert_refused(urls_read, "a\na.b\na/b", "lines 1 and 3");
 }
 
-static void comments_are_told_from_paths(void **state ATTR_UNUSED)
+static void comments_are_told_from_paths(void **)
 {
 	static const char *const lines[][2] = {
 		{ "u # the first", "u" },

@@ -5,7 +5,7 @@
 
 enum { NOW = 100 };
 
-static void responses_are_matched_against_versions(void **state ATTR_UNUSED)
+static void responses_are_matched_against_versions(void **)
 {
 	static const struct {
 		struct {
