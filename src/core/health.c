@@ -16,10 +16,10 @@ static const struct fault_kind {
 	const char *name, *fix;
 	const char *noun, *one, *several;
 } kinds[HEALTH_FAULTS] = {
-	[FAULT_NO_LEADER] = { "no_leader",
+	[FAULT_NO_LEADER] = { .name = "no_leader",
 			      "start a majority of the masters, and check that "
 			      "they can reach each other" },
-	[FAULT_NO_WORKER] = { "no_worker",
+	[FAULT_NO_WORKER] = { .name = "no_worker",
 			      "start a worker with `acached --role=worker`" },
 	[FAULT_MASTER_UNREACHABLE] = { "master_unreachable",
 				       "start it, or remove it with `acached "
@@ -48,21 +48,22 @@ static const struct fault_kind {
 				   "master",
 				   "is catching up and cannot vote yet",
 				   "are catching up and cannot vote yet" },
-	[FAULT_LEADER_UNFIT] = { "leader_unfit",
+	[FAULT_LEADER_UNFIT] = { .name = "leader_unfit",
 				 "check its host, and run `acached admin "
 				 "doctor`; `acached admin quorum transfer "
 				 "MASTER` chooses another leader" },
-	[FAULT_JOURNAL_FULL] = { "journal_full",
+	[FAULT_JOURNAL_FULL] = { .name = "journal_full",
 				 "free space on the disks of the masters' "
 				 "state directories" },
-	[FAULT_CHECKPOINTS_FAILING] = { "checkpoints_failing",
+	[FAULT_CHECKPOINTS_FAILING] = { .name = "checkpoints_failing",
 					"check the leader's log, and free "
 					"space on the disk of its state "
 					"directory" },
-	[FAULT_NAMESPACE_FULL] = { "namespace_full",
+	[FAULT_NAMESPACE_FULL] = { .name = "namespace_full",
 				   "raise master.memory-limit on all masters, "
 				   "or free or remove files" },
-	[FAULT_CREDENTIAL_EXPIRED] = { "credential_expired", "renew it" },
+	[FAULT_CREDENTIAL_EXPIRED] = { .name = "credential_expired",
+				       "renew it" },
 	[FAULT_WORKER_LOST] = { "worker_lost",
 				"start it, or remove it with `acached admin "
 				"removeWorker ID`",
@@ -101,18 +102,18 @@ static const struct fault_kind {
 				"other space",
 				"have lost cached files to writes that had no "
 				"other space" },
-	[FAULT_FILES_LOST] = { "files_lost",
+	[FAULT_FILES_LOST] = { .name = "files_lost",
 			       "start the lost workers with their cache "
 			       "directories; if they are gone, run `acached fs "
 			       "recover /`" },
-	[FAULT_PERSIST_STALLED] = { "persist_stalled",
+	[FAULT_PERSIST_STALLED] = { .name = "persist_stalled",
 				    "see the warnings of `acached admin "
 				    "report` for the cause" },
-	[FAULT_STORAGE_THROTTLED] = { "storage_throttled",
+	[FAULT_STORAGE_THROTTLED] = { .name = "storage_throttled",
 				      "jobs are slower, but do not fail; load "
 				      "their data in advance, or raise the "
 				      "storage's request limit" },
-	[FAULT_STORAGE_FAILING] = { "storage_failing",
+	[FAULT_STORAGE_FAILING] = { .name = "storage_failing",
 				    "run `acached admin doctor` to test the "
 				    "storage" },
 };

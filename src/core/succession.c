@@ -178,7 +178,7 @@ static struct succession succession_for(const struct succession_facts *facts,
 
 struct succession succession_decide(const struct succession_facts *facts)
 {
-	struct succession found = { SUCCESSION_STAY };
+	struct succession found = { .verdict = SUCCESSION_STAY };
 
 	assert(facts->n_failing <= facts->n_mounts);
 	for (size_t cause = 0; cause <= facts->n_failing; cause++) {

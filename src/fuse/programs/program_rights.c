@@ -52,7 +52,8 @@ int program_rights_find(struct program_rights *r, struct err *err)
 		r->thread = 0;
 	r->read_only = !program_sees_writable(r);
 	if (r->uid == 0 && r->root_squash) {
-		r->caller = (struct caller){ .who = { NOBODY, NOBODY } };
+		r->caller = (struct caller){ .who = { .uid = NOBODY,
+						      .gid = NOBODY } };
 		return 0;
 	}
 	caller_init(&r->caller, r->thread, r->uid, r->gid);

@@ -159,8 +159,10 @@ static struct access_caller usage_viewer(const struct usage_step *from)
 {
 	return (struct access_caller){
 		.checks_modes = from->uid != 0,
-		.user = { from->uid, from->gid, from->groups.at,
-			  from->groups.n },
+		.user = { .uid = from->uid,
+			  .gid = from->gid,
+			  .groups = from->groups.at,
+			  .n_groups = from->groups.n },
 		.rights = USER_READ,
 	};
 }

@@ -15,8 +15,8 @@ bool http_original_drops(const struct ufs_write *w, const char *name)
 	static const char *const outdated[] = {
 		"*@(md5|checksum|chksum|xxh|blake[23]|crc[36])*",
 		"*sha?([-_])@(1|224|256|3|512)*",
-		"?(@(content|data|file|object)?([-_]))@(crc|digest|etag|hash|"
-		"sha)",
+		("?(@(content|data|file|object)?([-_]))@(crc|digest|etag|hash|"
+		 "sha)"),
 		"?(*[-_])@([abcm]time|modtime)?([-_]*)",
 		"?(*last?([-_]))modified?([-_]@(at|date|millis|time))",
 		"@(s3cmd|mc)-attrs", /* They contain both. */

@@ -11,6 +11,9 @@
 
 #include "core/namespace/persist/persist_ops.h"
 
+/* Record initializers list only the fields that matter. */
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers"
+
 #define MODEL_PATH    160
 #define MODEL_OBJECTS 600
 

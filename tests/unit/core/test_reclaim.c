@@ -14,6 +14,9 @@
 #include "lib/cpu_time.h"
 #include "lib/tree.h"
 
+/* Record initializers list only the fields that matter. */
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers"
+
 #define MANY 5000
 
 static struct tree t;

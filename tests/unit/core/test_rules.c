@@ -15,6 +15,9 @@
 #include "lib/cpu_time.h"
 #include "lib/tree.h"
 
+/* Record initializers list only the fields that matter. */
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers"
+
 static struct tree t;
 
 static int setup(void **)

@@ -340,8 +340,8 @@ static void a_file_may_be_saved_in_any_form(void **)
 		"\xef\xbb\xbfworker:\n  capacity: 5G\nlog.level: warn",
 		"worker:\r\n  capacity: 5G\r\nlog.level: warn\r\n",
 		"worker:\r  capacity: 5G\rlog.level: warn\r",
-		"---\nworker:  \n  capacity: \"5G\"  # most\n \n"
-		"log.level: 'warn'\n\n\n",
+		("---\nworker:  \n  capacity: \"5G\"  # most\n \n"
+		 "log.level: 'warn'\n\n\n"),
 	};
 	static const char wide[] = "\xff\xfel\0o\0g\0.\0l\0e\0v\0e\0l\0:\0 "
 				   "\0w\0a\0r\0n\0\r\0\n";

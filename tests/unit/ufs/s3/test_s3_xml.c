@@ -123,8 +123,8 @@ static void what_could_mislead_is_refused(void **)
 		"<ListBucketResult></Error>",
 		"<!DOCTYPE a [<!ENTITY b \"c\">]><ListBucketResult/>",
 		/* more to come, and no way to ask for it */
-		"<ListBucketResult><IsTruncated>true</IsTruncated>"
-		"</ListBucketResult>",
+		("<ListBucketResult><IsTruncated>true</IsTruncated>"
+		 "</ListBucketResult>"),
 		"<ListBucketResult/><ListBucketResult/>",
 	};
 	size_t i;
