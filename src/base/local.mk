@@ -2,6 +2,7 @@ noinst_LIBRARIES += libbase.a
 libbase_a_SOURCES =
 libbase_a_SOURCES += %D%/acl_limits.c %D%/acl_limits.h
 libbase_a_SOURCES += %D%/amount.h
+libbase_a_SOURCES += %D%/array.h
 libbase_a_SOURCES += %D%/backoff.h
 libbase_a_SOURCES += %D%/billing.h
 libbase_a_SOURCES += %D%/cluster_id.h

@@ -16,14 +16,6 @@
 #define QUIET_MS 2000
 #define BUSY_MS  15000 /* or else after this long */
 
-/* Declares `var`.  The body may remove that element, but no other. */
-#define FOR_EACH(type, var, head, member)                               \
-	for (type * var, *var##_next = (void *)(head)->next;            \
-	     (void *)var##_next != (void *)(head) &&                    \
-	     (var = list_entry((struct list *)(void *)var##_next, type, \
-			       member),                                 \
-	     var##_next = (void *)var->member.next, true);)
-
 enum persist_state {
 	PERSIST_BLOCKED, /* by an earlier operation, or by its step */
 	PERSIST_PAUSED,  /* while the timer `pause` runs */

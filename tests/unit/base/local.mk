@@ -1,4 +1,5 @@
 check_PROGRAMS += %D%/test_acl_limits
+check_PROGRAMS += %D%/test_containers
 check_PROGRAMS += %D%/test_crc32c
 check_PROGRAMS += %D%/test_crc64nvme
 check_PROGRAMS += %D%/test_err
@@ -8,6 +9,7 @@ check_PROGRAMS += %D%/test_path
 check_PROGRAMS += %D%/test_rate_limiter
 check_PROGRAMS += %D%/test_utf8
 %C%_test_acl_limits_LDADD = $(BASE_LIBS) $(CMOCKA_LIBS)
+%C%_test_containers_LDADD = $(BASE_LIBS) $(CMOCKA_LIBS)
 %C%_test_crc32c_LDADD = $(BASE_LIBS) $(CMOCKA_LIBS)
 %C%_test_crc64nvme_LDADD = $(BASE_LIBS) $(CMOCKA_LIBS)
 %C%_test_err_LDADD = $(BASE_LIBS) $(CMOCKA_LIBS)
