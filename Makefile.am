@@ -34,7 +34,7 @@ LIBS_CFLAGS = $(UV_CFLAGS) $(MSGPACK_CFLAGS) $(RAFT_CFLAGS) $(FUSE_CFLAGS) \
 	$(YAML_CFLAGS) $(MHD_CFLAGS) $(ISAL_CFLAGS) $(XXHASH_CFLAGS) \
 	$(CMOCKA_CFLAGS) $(CSI_CFLAGS) $(CSI_DEFINE)
 AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
-	C_FLAGS='$(AM_CPPFLAGS) $(CPPFLAGS) $(LIBS_CFLAGS)' \
+	C_FLAGS='$(AM_CPPFLAGS) $(CPPFLAGS) $(WARN_FLAGS) $(LIBS_CFLAGS)' \
 	top_srcdir=$(abs_top_srcdir) top_builddir=$(abs_top_builddir); \
 	export CMOCKA_MESSAGE_OUTPUT CC NM C_FLAGS top_srcdir top_builddir;
 
@@ -47,7 +47,7 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 # bench-readme measures the tables of tests/bench/results.md,
 # doc/operators/sizing.md and README.md, and writes them there.
 .PHONY: bench bench-readme doc
-run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
+run_bench = $(top_srcdir)/tests/python $(top_srcdir)/tests/bench/run \
 	--program ./acached --out bench-results $${QUICK:+--size=quick} \
 	$${PROFILE:+--profile} $${STORAGES:+"--storages=$$STORAGES"} \
 	$${WORKLOADS:+--workloads=$$WORKLOADS} $${ROWS:+--rows=$$ROWS} \

@@ -4,6 +4,7 @@ accelerator, using PyTorch's DataLoader (readers/trainer.py)."""
 import collections
 import os
 
+from clients import DEBIAN_PYTHON
 from measure import (RAW, SAVED, in_turns, medians, pick, ratio, repeated,
                      target, together)
 from python_reader import PythonReader
@@ -112,7 +113,7 @@ def targets(rows, workload):
 
 def bench(world):
     rows = []
-    with PythonReader(world, "trainer.py") as trainer:
+    with PythonReader(world, "trainer.py", python=DEBIAN_PYTHON) as trainer:
         for workload in workloads(world.sizes):
             training = Training(world, trainer, workload)
             in_turns(world, find(world), training.run, training.run_raw)

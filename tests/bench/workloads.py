@@ -212,14 +212,15 @@ def format_reader(world):
     if not os.path.exists(python):
         raise Problem("%s is missing: install micromamba, and run "
                       "contrib/install-deps --bench" % python)
-    reader = PythonReader(world, "formats.py", lambda argv: [python, *argv[1:]])
+    reader = PythonReader(world, "formats.py", python=python)
     reader.env.update(systems.LOCAL)
     return reader
 
 
 def bench(world):
     with format_reader(world) as formats, \
-            PythonReader(world, "epoch.py") as trainer:
+            PythonReader(world, "epoch.py",
+                         python=clients.DEBIAN_PYTHON) as trainer:
         rows = Bench(world, formats, trainer).run()
     return rows, [t for r in rows
                   if r["system"] in ("acached", systems.RunS3.name)

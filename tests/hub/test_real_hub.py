@@ -16,7 +16,7 @@ MODEL = "sentence-transformers/all-MiniLM-L6-v2"
 
 
 def check_hashes(top, commit):
-    with clients.Client("transformers") as c:
+    with clients.Client("frameworks") as c:
         hashes = c.run("""
             from huggingface_hub import list_repo_tree
             result = {f.path: f.lfs.sha256 if f.lfs else f.blob_id for f in
@@ -49,14 +49,13 @@ def test_every_file_has_the_hash_of_the_hub():
 
 
 def test_example():
-    clients.skip_without("frameworks", "transformers")
+    clients.skip_without("frameworks")
     out = subprocess.check_output(
         [os.path.join(acached.TOP, "examples/hub"), MODEL], text=True,
         timeout=900, env=os.environ | {
             "PATH": os.path.dirname(acached.binary()) + ":" +
             os.environ["PATH"],
-            "PYTHON": clients.home("frameworks/env/bin/python"),
-            "PYTHONPATH": clients.home("transformers")})
+            "PYTHON": clients.home("frameworks/env/bin/python")})
     print(out)
     assert out.count("loaded 90,") == 3
     assert 90e6 < int(out.split()[-1].replace(",", "")) < 92e6

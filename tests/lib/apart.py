@@ -19,6 +19,7 @@ import subprocess
 import sys
 
 import kubernetes_host
+import syscalls
 from process import die_with_parent
 
 UNSHARE = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
@@ -57,7 +58,7 @@ def end_namespaces(child):
     if child.poll() is None:
         with contextlib.suppress(OSError, ValueError), \
                 open("/proc/{0}/task/{0}/children".format(child.pid)) as f:
-            inside = os.pidfd_open(int(f.read()))
+            inside = syscalls.pidfd_open(int(f.read()))
         child.kill()
     if inside is not None:  # PID 1 ends after all others.
         select.select([inside], [], [], 10)

@@ -1,7 +1,6 @@
-"""Runs real gateway clients that Debian does not package, each in its own
-Python process.
+"""Runs real clients, each in a process of the Python that it was installed for.
 
-    with Client("boto3", env={"AWS_ACCESS_KEY_ID": key, ...}) as c:
+    with Client(env={"AWS_ACCESS_KEY_ID": key, ...}) as c:
         names = c.run('''
             import boto3
             s3 = boto3.client("s3", endpoint_url=url)
@@ -10,10 +9,10 @@ Python process.
 
 A script receives its arguments as variables and sets `result`; both are passed
 as JSON.  Variables persist between scripts, so a client starts only once.  The
-clients are boto3, datasets, deltalake, duckdb, hadoop_tools, lance, mlflow,
-pyarrow, pyspark, pyspark_current, s3_readers, s3torch and transformers.
-`contrib/install-deps --test` installs them; a test is skipped if its client is
-missing.
+clients are datasets, deltalake, duckdb, frameworks, hadoop_tools, lance,
+mlflow, pyarrow, pyarrow_current, pyspark, pyspark_current, s3_readers and
+s3torch.  `contrib/install-deps --test` installs them; a test is skipped if its
+client is missing.  Without a name, a script gets the tests' own libraries.
 """
 
 import contextlib
@@ -31,6 +30,11 @@ import pytest
 from rgw import clean_env
 from process import die_with_parent
 from storages import SERVERS
+
+# Debian's libraries, such as PyTorch 1, exist only for this Python.
+DEBIAN_PYTHON = "/usr/bin/python3"
+FOR_DEBIAN = {"pyarrow", "pyspark", "s3torch"}
+WITH_OWN_PYTHON = {"duckdb", "frameworks"}
 
 # The output of scripts and their libraries is redirected to the log.
 SERVE = """
@@ -66,6 +70,24 @@ def home(name):
     return os.path.join(SERVERS, name)
 
 
+def python(*names):
+    """The Python that runs these clients."""
+    for name in WITH_OWN_PYTHON.intersection(names):
+        return home(name + "/env/bin/python")
+    return DEBIAN_PYTHON if FOR_DEBIAN.intersection(names) else sys.executable
+
+
+def debian_has(module):
+    return os.path.isdir("/usr/lib/python3/dist-packages/" + module)
+
+
+def needs_debian(*modules):
+    """A mark that skips a test unless DEBIAN_PYTHON has these modules."""
+    lacking = [m for m in modules if not debian_has(m)]
+    return pytest.mark.skipif(lacking, reason="no python3-%s (contrib/"
+                              "install-deps --test)" % ", ".join(lacking))
+
+
 def skip_without(*names):
     for name in names:
         if not os.path.exists(os.path.join(home(name), "versions")):
@@ -73,17 +95,12 @@ def skip_without(*names):
 
 
 class Client:
-    """A Python process that can import the clients in `names`.  duckdb cannot
-    be combined with others.  `host` is a simulated host from hosts.py."""
+    """A Python process that can import the clients in `names`.  They must be
+    for the same Python.  `host` is a simulated host from hosts.py."""
 
     def __init__(self, *names, env=None, host=None):
         skip_without(*names)
-        duckdb = names == ("duckdb",)
-        argv = [home("duckdb/env/bin/python") if duckdb else sys.executable,
-                "-c", SERVE]
-        if "transformers" in names:
-            skip_without("frameworks")
-            argv[0] = home("frameworks/env/bin/python")
+        argv = [python(*names), "-c", SERVE]
         self.dir = tempfile.TemporaryDirectory(prefix="acached-client-")
         self.log = os.path.join(self.dir.name, "log")
         plain = {k: v for k, v in clean_env().items()
@@ -96,7 +113,7 @@ class Client:
                      "AWS_DEFAULT_REGION": "us-east-1", **(env or {}),
                      "PYTHONPATH": ":".join(map(home, names))},
                 text=True, preexec_fn=die_with_parent, start_new_session=True)
-        if duckdb:
+        if "duckdb" in names:
             self.run(DUCKDB, httpfs=glob.glob(home(
                 "duckdb/env/duckdb/extensions/*/*/httpfs.duckdb_extension"))[0])
 

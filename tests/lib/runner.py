@@ -13,6 +13,7 @@ import functools
 import glob
 import importlib.util
 import json
+import multiprocessing
 import os
 import re
 import shutil
@@ -39,6 +40,9 @@ SEEDS = {"unit": 500, "simulation": 150, "sanitizer": 20}
 LONG_SEEDS = {"unit": 20000, "simulation": 20000, "sanitizer": 2000}
 PROGRESS_S = 30
 TAIL = 60  # lines of a log that failed
+# This commit respelled the source for C23 with a tool, which is no change for
+# the linters.  Files that were added later also get newer checks.
+C23_COMMIT = "c0184e55f"
 
 # What a build in the source tree leaves in any folder, and only at the top.
 MADE = {"build", ".git", ".deps", ".dirstamp", "__pycache__", "build-aux"}
@@ -209,24 +213,34 @@ def from_disk():
     return [n for n in found if not is_made(os.path.join(TOP, n))]
 
 
-def changed_since_release():
-    """The files whose code differs from the last release; None without its
-    commit.  A move of files changes only #include lines and comments, which do
-    not count."""
-    def git(*argv):
-        return subprocess.check_output(
-            ["git", *argv], cwd=TOP, text=True, errors="replace",
-            stderr=subprocess.DEVNULL)
+def git(*argv):
+    return subprocess.check_output(["git", *argv], cwd=TOP, text=True,
+                                   errors="replace", stderr=subprocess.DEVNULL)
 
+
+def files_to_lint():
+    """The variables that tell tests/lint/check-faults which files were changed
+    and added.  Without the git history there are none, and it checks all files.
+
+    Changes count from the last release or from C23_COMMIT, whichever is later.
+    A move of files changes only #include lines and comments, which do not
+    count."""
     with open(os.path.join(TOP, "contrib/install-deps")) as f:
         release = re.search(r"^PREVIOUS_RELEASE=(\w+)", f.read(), re.M)[1]
     try:
+        base = git("merge-base", "--independent", release, C23_COMMIT).strip()
         diff = git("diff-index", "-M", "-U0", "-I", '^#include "', "-I",
-                   "^\t*(/| )[*]( |/|$)", release, "--")
-        return re.findall(r"^\+\+\+ b/(.*)", diff, re.M) + git(
-            "ls-files", "-o", "--exclude-standard").splitlines()
+                   "^\t*(/| )[*]( |/|$)", base, "--")
+        added = git("diff-index", "-M", "--name-only", "--diff-filter=A",
+                    C23_COMMIT, "--").splitlines()
+        untracked = git("ls-files", "-o", "--exclude-standard").splitlines()
     except (OSError, subprocess.CalledProcessError):
-        return None
+        return {}
+    changed = re.findall(r"^\+\+\+ b/(.*)", diff, re.M)
+    return {variable: " ".join(name for name in names + untracked
+                               if name.endswith((".c", ".h", "-tidy")))
+            for variable, names in (("CHANGED_FILES", changed),
+                                    ("ADDED_FILES", added))}
 
 
 def source_files():
@@ -462,10 +476,8 @@ def prepare_sanitizer(stage, tests):
 def lint(where, tests):
     results = Results()
     env = {"TEST_TIMEOUT_S": "7200",
-           "SOURCE_FILES": os.path.join(BUILD, "source.files")}
-    if (changed := changed_since_release()) is not None:
-        env["CHANGED_FILES"] = " ".join(
-            name for name in changed if name.endswith((".c", ".h", "-tidy")))
+           "SOURCE_FILES": os.path.join(BUILD, "source.files"),
+           **files_to_lint()}
     run_checks(where, tests, results, env=env)
     return results
 
@@ -772,7 +784,8 @@ class Run:
         self.timed("failover", self.integration("failover"))
         # From here on, linters and compilers run beside the tests.
         with concurrent.futures.ProcessPoolExecutor(
-                1, initializer=die_with_parent if self.args.names else
+                1, multiprocessing.get_context("fork"),
+                die_with_parent if self.args.names else
                 take_lowest_priority) as pool:
             self.work_ahead(pool)
             self.timed("integration", self.integration("integration"))

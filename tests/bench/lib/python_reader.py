@@ -19,9 +19,9 @@ from world import READER_S, TOP, Problem
 
 
 class PythonReader:
-    def __init__(self, world, name, wrap=list):
+    def __init__(self, world, name, wrap=list, python=sys.executable):
         """`wrap` turns the reader's command into the one to run."""
-        self.name, self.wrap = name, wrap
+        self.name, self.wrap, self.python = name, wrap, python
         self.log = world.path(name + ".log")
         self.env = dict(
             os.environ, LIBACACHED=library.beside(world.program),
@@ -38,7 +38,7 @@ class PythonReader:
         program = os.path.join(TOP, "tests", "bench", "readers", self.name)
         with open(self.log, "w") as log:
             self.process = subprocess.Popen(
-                self.wrap([sys.executable, "-B", program]), env=self.env,
+                self.wrap([self.python, "-B", program]), env=self.env,
                 text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                 stderr=log, preexec_fn=die_with_parent, start_new_session=True)
 

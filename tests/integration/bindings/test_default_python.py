@@ -1,5 +1,4 @@
-"""The Python package in the `python3` of PATH.  That is the users' Python, and
-may be much newer than Debian's, which runs the tests."""
+"""The Python package in the current Python, which runs the tests."""
 
 import os
 import shutil
@@ -54,21 +53,19 @@ for kind in list, tuple, lambda same: same:
 
 
 def test_the_sampler_sees_what_a_generator_will_yield():
-    subprocess.run(["python3", "-BWerror", "-c", SAMPLER], check=True, env=dict(
-        os.environ, PYTHONPATH=acached.TOP + "/contrib/python/src"))
+    subprocess.run([sys.executable, "-BWerror", "-c", SAMPLER], check=True,
+                   env=dict(os.environ,
+                            PYTHONPATH=acached.TOP + "/contrib/python/src"))
 
 
 def test_the_installed_package_works_in_forkserver_workers_without_warnings(
         program, cluster, tmp_path):
-    def pip(python, *words):
-        subprocess.run([python, "-m", "pip", "--isolated", *words, "--no-index",
-                        "--no-cache-dir"], cwd=tmp_path, check=True,
-                       env=dict(os.environ, LIBACACHED=library.beside(program)))
-
-    # The wheel fits any Python, and only Debian's is sure to have setuptools.
     shutil.copytree(acached.TOP + "/contrib/python", tmp_path / "source")
-    pip(sys.executable, "wheel", "--no-build-isolation", "./source")
-    pip("python3", "install", "--target", "site", *tmp_path.glob("*.whl"))
+    subprocess.run(
+        [sys.executable, "-m", "pip", "--isolated", "install", "--no-index",
+         "--no-cache-dir", "--no-build-isolation", "--target", "site",
+         "./source"], cwd=tmp_path, check=True,
+        env=dict(os.environ, LIBACACHED=library.beside(program)))
 
     (tmp_path / "storage").mkdir()
     for size in 0, 1, 5000, 3 << 20:
@@ -76,7 +73,7 @@ def test_the_installed_package_works_in_forkserver_workers_without_warnings(
     cluster.start("--ufs", "file://%s/storage" % tmp_path, mountpoint=False)
     (tmp_path / "script.py").write_text(SCRIPT)
     done = subprocess.run(
-        ["python3", "-Werror", "script.py"], cwd=tmp_path, text=True,
+        [sys.executable, "-Werror", "script.py"], cwd=tmp_path, text=True,
         stderr=subprocess.PIPE, env=dict(
             os.environ, PYTHONPATH="site",
             ACACHED_MASTER="unix:%s/master/sock" % cluster.state))

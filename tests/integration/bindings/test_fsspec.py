@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import sys
 import textwrap
 
 import acached
@@ -39,7 +38,7 @@ def cached(kind, path, **options):
 @pytest.fixture(params=["debian", "current"])
 def run(request, program, cluster, tmp_path):
     """Runs a script beside `storage`, which is the root of the namespace."""
-    python = sys.executable
+    python = clients.DEBIAN_PYTHON
     if request.param == "current":
         clients.skip_without("frameworks")
         python = clients.home("frameworks/env/bin/python")

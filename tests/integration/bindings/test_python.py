@@ -23,14 +23,14 @@ import zipfile
 import pytest
 
 import acached
+import clients
 import doctable
 import library
 from acached import wait_for
 from readtree import read_whole
 from process import die_with_parent
 
-needs_torch = pytest.mark.skipif(not importlib.util.find_spec("torchvision"),
-                                 reason="python3-torchvision is not installed")
+needs_torch = clients.needs_debian("torchvision")
 
 
 @pytest.fixture(scope="module")
@@ -78,12 +78,12 @@ def start_script(site, cluster, workdir):
     """start_script(text, argument...) runs a user's program."""
     started = []
 
-    def start(text, *argv, **env):
+    def start(text, *argv, python=sys.executable, **env):
         path = os.path.join(workdir, "script%d.py" % len(started))
         with open(path, "w") as f:
             f.write(text)
         started.append(subprocess.Popen(
-            [sys.executable, path, *argv], stdout=subprocess.PIPE, text=True,
+            [python, path, *argv], stdout=subprocess.PIPE, text=True,
             env=dict(os.environ, PYTHONPATH=str(site), **env,
                      ACACHED_MASTER="unix:%s/master/sock" % cluster.state),
             preexec_fn=die_with_parent))
@@ -350,9 +350,14 @@ if __name__ == "__main__":
 
 
 @needs_torch
-def test_loaders_read_batches_at_once_forked_and_spawned(served, start_script):
+@pytest.mark.parametrize("python", [
+    clients.DEBIAN_PYTHON, clients.python("frameworks")],
+    ids=["debian", "current"])
+def test_loaders_read_batches_at_once_forked_and_spawned(served, start_script,
+                                                         python):
+    clients.skip_without("frameworks")
     served.proxy.inject({"fault": "stall"})
-    script = start_script(LOADERS, served.top)
+    script = start_script(LOADERS, served.top, python=python)
     wait_for("a batch is asked for at once", lambda: served.proxy.held() >= 8
              or script.poll() is not None, 120)
     served.proxy.clear()
@@ -375,7 +380,9 @@ def test_the_examples_print_what_the_manual_shows(
     with open(os.path.join(acached.TOP, "doc", "guides/python.md")) as f:
         example = re.search("## %s\n\n```python\n(.*?)```" % section, f.read(),
                             re.S).group(1)
-    assert output_of(start_script(example)) == re.findall("  # (.*)", example)
+    python = clients.DEBIAN_PYTHON if section == "PyTorch" else sys.executable
+    assert output_of(start_script(example, python=python)) == \
+        re.findall("  # (.*)", example)
 
 
 @pytest.mark.full

@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import sys
 
 import acached
 import clients
@@ -106,7 +105,7 @@ assert (next(iter(PrefetchSampler(endless, path))), next(endless)) == (0, 1)
 """
 
 
-@pytest.mark.parametrize("python", [sys.executable, PYTORCH_2],
+@pytest.mark.parametrize("python", [clients.DEBIAN_PYTHON, PYTORCH_2],
                          ids=["debian", "current"])
 def test_the_wrapper_keeps_its_released_interface(run, cluster, tmp_path,
                                                   python):

@@ -1,7 +1,6 @@
 """The wheel works after `pip install` alone, on a host without acached."""
 
 import glob
-import importlib.util
 import os
 import re
 import shutil
@@ -76,10 +75,9 @@ def test_the_wheel_names_its_licence(site):
     assert b"License: Apache-2.0" in read_whole(metadata)
 
 
-@pytest.mark.skipif(not importlib.util.find_spec("torch"),
-                    reason="python3-torch is not installed")
+@clients.needs_debian("torch")
 def test_the_wheel_has_the_prefetching_sampler(site):
-    assert run(sys.executable, "-c", """
+    assert run(clients.DEBIAN_PYTHON, "-c", """
 from acached.torch import PrefetchSampler
 print(*PrefetchSampler([2, 0, 1], lambda index: "/%d" % index))
 """, PYTHONPATH=site) == "2 0 1\n"

@@ -7,11 +7,11 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 
 import pytest
 
 import acached
+import clients
 from quorum import NAMES, Clients, Masters
 
 
@@ -110,8 +110,8 @@ def test_twenty_restarts_under_load(masters, tree):
 
 @pytest.mark.long  # needs PyTorch
 @pytest.mark.timeout(600)
+@clients.needs_debian("torch")
 def test_a_pytorch_job_trains_while_masters_die(masters, cluster, workdir):
-    pytest.importorskip("torch")
     image = pytest.importorskip("PIL.Image")
     top = os.path.join(workdir, "pictures")
     for i in range(600):
@@ -124,7 +124,7 @@ def test_a_pytorch_job_trains_while_masters_die(masters, cluster, workdir):
     below = cluster.fuse_node("fuse").at("pictures")
     acached.read_all(below, top)
     job = subprocess.Popen(
-        [sys.executable, os.path.join(acached.TOP, "examples", "train.py"),
+        [clients.DEBIAN_PYTHON, os.path.join(acached.TOP, "examples/train.py"),
          below, "--epochs", "8"], stdout=subprocess.PIPE)
     deaths = 0
     while job.poll() is None:

@@ -4,6 +4,7 @@ writers.  POWER_CUT_SEED chooses other operations."""
 import concurrent.futures
 import contextlib
 import itertools
+import multiprocessing
 import os
 import random
 import signal
@@ -169,7 +170,8 @@ def run_host(cluster, layout, rounds, period):
 
 def run_hosts(clusters, hosts, rounds, period):
     """Independent hosts run in parallel, since each mostly waits for leases."""
-    with concurrent.futures.ProcessPoolExecutor(hosts) as pool:
+    with concurrent.futures.ProcessPoolExecutor(
+            hosts, multiprocessing.get_context("fork")) as pool:
         runs = [pool.submit(run_host, clusters("%s%d" % (layout, i)), layout,
                             rounds, period)
                 for i, layout in zip(range(hosts), itertools.cycle(LAYOUTS))]

@@ -82,7 +82,7 @@ def test_curl_reads_by_its_own_signature(gateway, tmp_path):
 
 
 def test_a_current_boto3_downloads_all(gateway, tmp_path):
-    with client(gateway, "boto3") as c:
+    with client(gateway) as c:
         assert c.run('''
             import os, boto3
             s3 = boto3.client("s3", endpoint_url=url)
@@ -117,7 +117,7 @@ def test_duckdb_reads_partitions_of_parquet(gateway):
 
 
 def test_pyarrow_sees_files_and_directories(gateway):
-    with client(gateway, "pyarrow") as c:
+    with client(gateway, "pyarrow_current") as c:
         found, part = c.run('''
             from pyarrow.fs import FileSelector, S3FileSystem
             fs = S3FileSystem(endpoint_override=address, scheme="http",

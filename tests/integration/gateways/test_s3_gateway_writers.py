@@ -131,7 +131,7 @@ def behind_tls(gateway, workdir):
 
 def test_a_current_boto3_sends_checksums_in_headers_and_trailers(
         gateway, source, behind_tls):
-    with Client("boto3", env=gateway.env()) as client:
+    with Client(env=gateway.env()) as client:
         for name, (url, cert) in (("http", (gateway.url, None)),
                                   ("https", behind_tls)):
             forms, checksums = client.run("""

@@ -61,7 +61,7 @@ def session(two, client, more_jars, **env):
         "%s %s\n" % (h.address, h.name) for h in two.hosts.all))
     with clients.Client(client, host=two.hosts[0], env={
             "HADOOP_USER_NAME": "hdfs", "LC_ALL": "C.UTF-8",
-            "PYSPARK_PYTHON": "/usr/bin/python3",
+            "PYSPARK_PYTHON": clients.python(client),
             "SPARK_HOME": clients.home(client + "/pyspark"), **env}) as c:
         c.run(START, seconds=240, settings={
             "spark.ui.enabled": "false",

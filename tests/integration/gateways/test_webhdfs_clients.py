@@ -213,9 +213,8 @@ def test_a_stream_of_hadoop_has_bytes_of_one_version(fs, jvm):
     """) == 2 * ["UnsupportedOperationException"] + ["new new"]
 
 
+@clients.needs_debian("requests", "fsspec")
 def test_pyarrow_writes_and_reads_a_partitioned_data_set(fs):
-    pytest.importorskip("requests")
-    pytest.importorskip("fsspec")
     with clients.Client("pyarrow") as c:
         assert c.run("""
             import fsspec, pyarrow as pa, pyarrow.parquet as pq

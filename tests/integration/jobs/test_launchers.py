@@ -2,11 +2,11 @@
 shards, is killed, and resumes (doc/guides/launchers.md)."""
 
 import shutil
-import sys
 
 import pytest
 
 import acached
+import clients
 import test_run_nodes
 from test_run_meet import Process, finish, storage
 from test_run_nodes import FILES, Site, kill
@@ -38,12 +38,12 @@ def commands(site: Site, launcher: str) -> list[list[str]]:
               for n in "01"]
     ssh, home = str(site.dir / "ssh"), str(site.dir / "home")
     mpi = ["-wdir", home, *run("node1"), "env", "MASTER_ADDR=node1",
-           "MASTER_PORT=29500", sys.executable]
+           "MASTER_PORT=29500", clients.DEBIAN_PYTHON]
     return {
         "torchrun-static": [run("auto") + words for words in static],
         "torchrun-c10d": [run("auto") + c10d] * 2,
         "torchrun-outside": [[*words, "--nproc_per_node=2", "--no_python",
-                              *run("auto"), sys.executable]
+                              *run("auto"), clients.DEBIAN_PYTHON]
                              for words in static],
         "mpirun.openmpi": [[
             launcher, "--allow-run-as-root", "--bind-to", "none",

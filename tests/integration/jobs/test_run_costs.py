@@ -327,7 +327,8 @@ def case(name):
     """A job whose name ends in "+" has --s3-immutable."""
     if name == "refreshed":  # It takes over a minute.
         return pytest.param(name, marks=pytest.mark.full)
-    needs = {"s3fs": "s3_readers", "parquet": "pyarrow"}.get(name.rstrip("+"))
+    needs = {"s3fs": "s3_readers", "parquet": "pyarrow_current"}.get(
+        name.rstrip("+"))
     return pytest.param(name, marks=[pytest.mark.full, pytest.mark.skipif(
         not os.path.isdir(SERVERS + "/" + needs),
         reason="needs contrib/install-deps --test")] if needs else [])

@@ -139,7 +139,7 @@ def test_a_data_set_is_loaded_by_path(run: Run, hub: Hub) -> None:
 @pytest.mark.full
 def test_an_online_job_downloads_what_is_not_mounted(
         run: Run, hub: Hub, cluster: Cluster) -> None:
-    clients.skip_without("frameworks", "transformers")
+    clients.skip_without("frameworks")
     hub.push("models/o/n", {"d/f": b"mounted"})
     hub.push("models/o/own", {"d/f": b"downloaded"})
     assert run(clients.home("frameworks/env/bin/python") + """ -c 'if True:
@@ -147,8 +147,7 @@ def test_an_online_job_downloads_what_is_not_mounted(
         for name in "o/n", "o/own":
             top = pathlib.Path(huggingface_hub.snapshot_download(name))
             print(*(f.read_text() for f in top.rglob("f")))'
-        """, BY_NAME, HF_HUB_OFFLINE="0", PYTHONPATH=clients.home(
-            "transformers")).stdout == "mounted\ndownloaded\n"
+        """, BY_NAME, HF_HUB_OFFLINE="0").stdout == "mounted\ndownloaded\n"
     assert not list(pathlib.Path(cluster.state).rglob("models--*"))
 
 

@@ -410,12 +410,11 @@ def test_an_array_is_killed_and_resumed(workdir, program, make_hosts, seed):
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_the_trainer_is_killed_and_resumed(workdir, program, make_hosts):
-    clients.skip_without("frameworks", "transformers")
+    clients.skip_without("frameworks")
     with contextlib.closing(Site(workdir, program, make_hosts, 5, 1)) as site:
         site.script = [clients.home("frameworks/env/bin/python"), "-c", TRAINER]
         site.layout, site.pause = "trainer", 3
-        site.env.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1",
-                        PYTHONPATH=clients.home("transformers"))
+        site.env.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
         stored, wanted = site.run(3), site.run_undisturbed()
         assert stored.keys() == wanted.keys()
         weights = "checkpoint-%d/model.safetensors" % LAST

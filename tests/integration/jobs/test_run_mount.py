@@ -15,6 +15,7 @@ import threading
 import pytest
 
 import acached
+import clients
 import released
 from user_hosts import UserHosts, finish
 
@@ -643,8 +644,8 @@ def test_an_option_of_none_is_left_out(desk):
 
 
 @full
+@clients.needs_debian("ipykernel")
 def test_a_jupyter_kernel(desk, bucket):
-    pytest.importorskip("ipykernel")
     manager = pytest.importorskip("jupyter_client").KernelManager(
         connection_file=str(desk.dir / "kernel.json"), ip="127.0.0.1")
     desk.use(bucket)

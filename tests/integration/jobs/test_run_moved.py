@@ -395,9 +395,8 @@ def test_the_trainer_keeps_its_best_checkpoint(job, s3):
         out = job.run(python(TRAINER, job.program, last, 0, 0), *options)
         return out.splitlines()[-1].split(maxsplit=2)
 
-    clients.skip_without("frameworks", "transformers")
-    job.env.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1",
-                   PYTHONPATH=clients.home("transformers"))
+    clients.skip_without("frameworks")
+    job.env.update(HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
     s3.stuck = "checkpoint-3"
     task = job.start(python(TRAINER, job.program, 7, 3, 3))
     assert "saved\n" in task.stdout, task.stderr.read()

@@ -1,16 +1,15 @@
 """The next `acached run` continues from the last one
 (doc/guides/leftover-writes.md)."""
 
-import importlib.util
 import os
 import pathlib
 import signal
-import sys
 import threading
 
 import pytest
 
 import acached
+import clients
 import released
 from amazon_s3 import AmazonS3
 from test_run import Job
@@ -328,12 +327,11 @@ def train(model, folder):
 
 
 @full
-@pytest.mark.skipif(not importlib.util.find_spec("torch"),
-                    reason="python3-torch is not installed")
+@clients.needs_debian("torch")
 def test_the_job_of_the_manual_resumes(job, s3):
     page = pathlib.Path(acached.TOP, "doc/guides/run.md").read_text()
     snippet = page.split("```python\n")[1].split("```")[0]
-    command = [sys.executable, "-c", TRAIN + snippet]
+    command = [clients.DEBIAN_PYTHON, "-c", TRAIN + snippet]
     s3.put("data/step", b"1")
     job.storage = ["--ufs", "s3://bucket/run7", "./out",
                    "--ufs", "s3://bucket/data", "--read-only"]

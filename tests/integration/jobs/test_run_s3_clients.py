@@ -9,7 +9,6 @@ import random
 import re
 import shutil
 import subprocess
-import sys
 import textwrap
 import time
 import uuid
@@ -300,14 +299,17 @@ def test_buckets_and_signed_trailers(minio, program, workdir):
 
 
 # For each client: its installation, and scripts that set up, write and read.
+BOTO3 = ("import boto3; s3 = boto3.client('s3')",
+         "s3.upload_fileobj(io.BytesIO(DATA), B, 'k')",
+         "f = io.BytesIO(); s3.download_fileobj(B, 'k', f)\n"
+         "assert f.getvalue() == DATA")
 CLIENTS = {
-    "boto3": ("boto3", "import boto3; s3 = boto3.client('s3')",
-              "s3.upload_fileobj(io.BytesIO(DATA), B, 'k')",
-              "f = io.BytesIO(); s3.download_fileobj(B, 'k', f)\n"
-              "assert f.getvalue() == DATA"),
+    "boto3": ("python", *BOTO3),
+    # Debian's boto3 comes with each client for Debian's Python.
+    "debian-boto3": ("pyarrow", *BOTO3),
     "s3fs": ("s3_readers", "import s3fs; fs = s3fs.S3FileSystem()",
              "fs.pipe(URI, DATA)", "assert fs.open(URI).read() == DATA"),
-    "pyarrow": ("pyarrow", "from pyarrow.fs import FileSystem\n"
+    "pyarrow": ("pyarrow_current", "from pyarrow.fs import FileSystem\n"
                 "fs, k = FileSystem.from_uri(URI + '?region=us-east-1')",
                 "with fs.open_output_stream(k) as f: f.write(DATA)",
                 "assert fs.open_input_file(k).read() == DATA"),
@@ -327,7 +329,7 @@ CLIENTS = {
                 "endpoint=os.environ['AWS_ENDPOINT_URL_S3'])",
                 "with c.writer(URI) as f: f.write(DATA)",
                 "assert c.reader(URI).read() == DATA"),
-    "streamer": ("s3_readers", "import runai_model_streamer as r", "",
+    "streamer": ("frameworks", "import runai_model_streamer as r", "",
                  textwrap.dedent("""
         with r.SafetensorsStreamer() as s:
             s.stream_file(URI)
@@ -339,8 +341,7 @@ CLIENTS = {
 @pytest.mark.parametrize("name", CLIENTS)
 def test_a_real_client_without_fuse_or_root(minio, program, workdir, name):
     package, setup, write, read = CLIENTS[name]
-    python = {"duckdb": "duckdb", "streamer": "frameworks"}.get(name)
-    clients.skip_without(package, python or package)
+    clients.skip_without(package)
     home, bucket = Path(workdir), new_bucket(minio)
     head = json.dumps({"t": {"dtype": "U8", "shape": [3],
                              "data_offsets": [0, 3]}}).encode()
@@ -360,8 +361,8 @@ def test_a_real_client_without_fuse_or_root(minio, program, workdir, name):
                 [*s3_job.WITHOUT_FUSE, "setpriv", "--reuid=65534",
                  "--regid=65534", "--clear-groups", program, "run", "--s3",
                  "--cache-dir=cache", "--",
-                 clients.home(python + "/env/bin/python") if python
-                 else sys.executable, "-c", "\n".join([start, setup, *script])],
+                 clients.python(package), "-c",
+                 "\n".join([start, setup, *script])],
                 env={**s3_job.environment(home, proxy.endpoint),
                      "PYTHONPATH": clients.home(package)},
                 cwd=home, capture_output=True, text=True, check=False)

@@ -70,8 +70,7 @@ pathlib.Path("began-with").write_text(str(last))
 
 def start(cluster, bucket, cache, steps, script) -> subprocess.Popen:
     program = os.path.abspath(cluster.program)
-    env = cluster.env(HOME=cluster.dir, HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1",
-                      PYTHONPATH=clients.home("transformers"))
+    env = cluster.env(HOME=cluster.dir, HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1")
     return subprocess.Popen(
         [program, "run", "--cache-dir", cache, "--ufs", bucket.uri,
          *acached.s3_options(bucket.proxy.endpoint), "data", "--",
@@ -87,7 +86,7 @@ def train(cluster, bucket, cache, steps, script=TRAIN):
 
 
 def test_a_resumed_trainer_keeps_its_newest_checkpoints(cluster, bucket):
-    clients.skip_without("frameworks", "transformers")
+    clients.skip_without("frameworks")
     train(cluster, bucket, "first", 10)
     train(cluster, bucket, "second", 11)
 
@@ -109,7 +108,7 @@ def test_a_trainer_resumes_after_a_kill_during_uploads(cluster, bucket) -> None:
         listed = bucket.s3.list_objects_v2(Bucket=bucket.name)["Contents"]
         return {o["Key"] for o in listed}
 
-    clients.skip_without("frameworks", "transformers")
+    clients.skip_without("frameworks")
     bucket.proxy.inject(*({"fault": "stall", "kind": "put",
                            "key": "checkpoint-%d/optimizer.pt" % step}
                           for step in (2, 3)))

@@ -13,12 +13,13 @@ import termios
 import pytest
 
 import acached
+import clients
 import data
 from served import Served
 from process import die_with_parent
 
 EPOCH = os.path.join(acached.TOP, "tests", "lib", "epoch.py")
-PYTHON = "/usr/bin/python3"
+PYTHON = clients.DEBIAN_PYTHON
 LATENCY_MS = 20
 
 

@@ -12,6 +12,7 @@ import time
 import data
 import pytest
 import readtree
+import syscalls
 
 import acached
 
@@ -31,7 +32,7 @@ def by_read(fd, size):
 
 def by_mapping(fd, _):
     with mmap.mmap(fd, 0, mmap.MAP_SHARED, mmap.PROT_READ) as m:
-        copy = os.memfd_create("copy")
+        copy = syscalls.memfd_create("copy")
         try:
             # Copy in a system call: its page faults let other threads run, and
             # a failure is an error instead of SIGBUS.

@@ -128,7 +128,7 @@ def test_new_leader_keeps_commit_and_token(cluster, hub):
 
 
 def test_run_finds_models_by_name(cluster, hub, workdir):
-    clients.skip_without("frameworks", "transformers")
+    clients.skip_without("frameworks")
     for name in "ab":
         hub.push("models/o/" + name, {"f": name.encode()})
 
@@ -137,8 +137,7 @@ def test_run_finds_models_by_name(cluster, hub, workdir):
             "run", "--cache-dir", cluster.state, "--ufs", "hf://o/a", *options,
             cluster.mountpoint, "--", "sh", "-ec", script, cluster.program,
             clients.home("frameworks/env/bin/python"), env=cluster.env(
-                HF_HUB_CACHE=workdir,
-                PYTHONPATH=clients.home("transformers"))).stdout
+                HF_HUB_CACHE=workdir)).stdout
 
     assert run("echo $HF_HUB_CACHE$HF_HUB_OFFLINE") == workdir + "\n"
     hub.push("models/o/a", {"f": b"newer"})
@@ -484,7 +483,7 @@ def test_wrong_answers_give_no_wrong_bytes(hub, workdir):
 
 def test_transformers_by_path_and_by_name(cluster, hub, workdir):
     cluster.start()
-    with clients.Client("transformers", env={
+    with clients.Client("frameworks", env={
             "HF_HUB_CACHE": cluster.at("m"), "HF_ENDPOINT": hub.url}) as c:
         c.run("""
             from transformers import BertConfig, BertModel

@@ -3,7 +3,6 @@
 test_bench_runs.py has the one bench that runs without --long.
 """
 
-import importlib.util
 import json
 import os
 import re
@@ -132,8 +131,7 @@ def test_the_python_package_is_compared_with_the_mountpoint(tmp_path):
         assert (row["FUSE requests"] >= 1) == ("mountpoint" in row["system"])
 
 
-@pytest.mark.skipif(not importlib.util.find_spec("torch"),
-                    reason="python3-torch is not installed")
+@clients.needs_debian("torch")
 def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
     result = run_tiny("mlperf", tmp_path)
     assert [len(t["measured"]) for t in result["targets"]] == [2]

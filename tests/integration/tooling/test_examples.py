@@ -46,7 +46,7 @@ def small(workdir, program, monkeypatch):
 
 def start(top, path, *more):
     return subprocess.Popen(
-        [sys.executable, "-c", RUN % (EXAMPLES, top), "--dir", path] +
+        [clients.DEBIAN_PYTHON, "-c", RUN % (EXAMPLES, top), "--dir", path] +
         list(more), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
         text=True, preexec_fn=die_with_parent)
 
@@ -209,7 +209,8 @@ def test_spark_writes_pytorch_trains_and_persisting_follows(small, workdir):
         image.new("RGB", (40, 40 + i), label).save(
             os.path.join(top, label, "%d.png" % i))
     p = subprocess.run(
-        [sys.executable, "-c", PIPELINE % (EXAMPLES, top), "--dir", path],
+        [clients.DEBIAN_PYTHON, "-c", PIPELINE % (EXAMPLES, top), "--dir",
+         path],
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         check=False, preexec_fn=die_with_parent)
     print(p.stdout)

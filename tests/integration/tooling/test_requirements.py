@@ -4,11 +4,15 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 import acached
+import clients
+import compilers
+import suites
 
 TOP = Path(acached.TOP)
 
@@ -40,3 +44,83 @@ def test_a_refusal_of_install_deps_names_the_bundle(tmp_path, uid, programs):
                           env={"PATH": str(tmp_path)}, capture_output=True,
                           text=True)
     assert done.returncode == 1 and "make-bundle" in done.stderr, done.stderr
+
+
+@pytest.mark.parametrize("compiler", [None, "clang-22"])
+@pytest.mark.parametrize("language, standard", [("c", "c99"), ("c++", "c++11")])
+def test_the_public_header_needs_no_new_standard(compiler, language, standard):
+    subprocess.run(
+        [*(compiler or compilers.find()).split(), "-x", language,
+         "-std=" + standard, "-pedantic-errors", "-Wall", "-Wextra", "-Werror",
+         "-fsyntax-only", "-I", TOP / "include", "-"],
+        input="#include <acached/acached.h>\n", text=True, check=True)
+
+
+@pytest.fixture
+def configure(program, tmp_path):
+    """Runs configure where the names in `new` are C23 compilers, and all others
+    accept -std=gnu23 but compile C17.  Returns the process, and CC."""
+    script = Path(program).resolve().parent.parent / "source/configure"
+    if not script.exists():
+        pytest.skip("no configure script of tests/run beside the program")
+    real = shutil.which("clang-22")
+
+    def run(new, *arguments):
+        for name in "gcc gcc-16 gcc-15 gcc-14 clang-22 clang cc".split():
+            (tmp_path / name).write_text('#!/bin/sh\nexec %s "$@" %s\n' % (
+                real, "" if name in new else "-std=gnu17"))
+            (tmp_path / name).chmod(0o755)
+        done = subprocess.run([script, *arguments], cwd=tmp_path, text=True,
+                              env={"PATH": f"{tmp_path}:/usr/bin:/bin"},
+                              capture_output=True, check=False)
+        return done, not done.returncode and re.search(
+            r"^CC = (.*)", (tmp_path / "Makefile").read_text(), re.M)[1]
+
+    return run
+
+
+@pytest.mark.parametrize("new, arguments, chosen", [
+    (["gcc", "clang-22"], [], "gcc"),
+    (["gcc-14", "clang-22"], [], "gcc-14"),
+    (["clang-22"], [], "clang-22"),
+    (["gcc", "clang"], ["CC=env clang"], "env clang")])
+def test_configure_finds_a_c23_compiler(configure, new, arguments, chosen):
+    done, compiler = configure(new, "--disable-dependency-tracking", *arguments)
+    assert compiler == chosen + " -std=gnu23", done.stderr
+
+
+@pytest.mark.parametrize("new, arguments, cause", [
+    ([], [], "no C23 compiler was found"),
+    (["gcc"], ["CC=cc"], "CC=cc is not a C23 compiler")])
+def test_configure_refuses_an_older_compiler(configure, new, arguments, cause):
+    done, _ = configure(new, *arguments)
+    assert done.returncode == 1
+    assert cause in done.stderr and "install-deps --build" in done.stderr
+
+
+@pytest.mark.parametrize("variables, security", [
+    ({}, "file:///debian-security"),
+    ({"DEB_SECURITY_MIRROR": "file:///other"}, "file:///other")])
+def test_a_new_debian_12_root_gets_the_archive_of_its_compiler(
+        tmp_path, variables, security):
+    os.symlink(shutil.which("sed"), tmp_path / "sed")  # This host has no apt.
+    env = {"PATH": str(tmp_path), "DEB_MIRROR": "file:///debian/", **variables}
+    assert f"deb {security} bookworm-security main\n" in \
+        subprocess.check_output([TOP / "contrib/apt-sources", "bookworm"],
+                                env=env, text=True)
+
+
+def test_the_tests_run_on_the_python_of_the_project():
+    wanted = (TOP / ".python-version").read_text().strip()
+    assert f"\nPYTHON={wanted}\n" in (TOP / "contrib/install-deps").read_text()
+    clients.skip_without("python")
+    assert "%d.%d" % sys.version_info[:2] == wanted
+
+
+def test_the_basic_suite_still_runs_on_the_python_of_debian():
+    """A fresh Debian 12 has no other.  This imports all basic modules, and runs
+    a few tests with Debian's boto3."""
+    subprocess.run(
+        [clients.DEBIAN_PYTHON, "-B", "-m", "pytest", "-p", "no:cacheprovider",
+         "-m", "basic", "-k", "test_s3_gateway_read", *suites.BASIC_MODULES],
+        cwd=TOP / "tests/integration", check=True)

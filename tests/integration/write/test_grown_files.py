@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import acached
 import kernels
 import pytest
+import syscalls
 from fileio import noise, put
 
 STEP = 10000
@@ -49,7 +50,7 @@ def assert_mapped(fd, size):
     """The kernel copies the mapping, so a fault is only a short write."""
     at = libc.mmap(None, size, mmap.PROT_READ, mmap.MAP_SHARED, fd, 0)
     try:
-        with open(os.memfd_create("copy"), "r+b", 0) as copy:
+        with open(syscalls.memfd_create("copy"), "r+b", 0) as copy:
             copied = copy.write((ctypes.c_char * size).from_address(at))
             same = os.pread(copy.fileno(), size, 0) == DATA[:size]
     finally:

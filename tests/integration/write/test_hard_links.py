@@ -285,7 +285,7 @@ TABLES = {
 @pytest.mark.parametrize("library", TABLES)
 def test_two_hosts_commit_to_one_table(d, library):
     append, read = TABLES[library]
-    with Client(library, "pyarrow") as c:
+    with Client(library, "pyarrow_current") as c:
         rows = c.run("""
             import concurrent.futures, pyarrow, %s
 

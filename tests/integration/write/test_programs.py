@@ -37,7 +37,7 @@ def sh(script, cwd, seconds=150, **env):
 
 
 def python(script, cwd):
-    return sh('"$PYTHON" -c "$SCRIPT"', cwd, PYTHON=sys.executable,
+    return sh('"$PYTHON" -c "$SCRIPT"', cwd, PYTHON=clients.DEBIAN_PYTHON,
               SCRIPT=script)
 
 
@@ -205,7 +205,7 @@ def test_four_mountpoints_share_a_ccache(cluster, workdir):
     hosts.assert_same_everywhere()
 
 
-@needs_module("torch")
+@clients.needs_debian("torch")
 def test_checkpoints_are_saved_by_temporary_file_and_rename(hosts):
     clients.skip_without("safetensors")
     prelude = ("import sys; sys.path.append(%r)\n"
@@ -227,7 +227,7 @@ assert torch.equal(st.load_file("model.safetensors")["w"], state(2)["w"])
     hosts.assert_same_everywhere()
 
 
-@needs_module("h5py")
+@clients.needs_debian("h5py")
 def test_h5py_makes_and_changes_a_file(hosts):
     prelude = "import h5py, numpy as np\nall = np.arange(500000)\n"
     python(prelude + """
@@ -248,7 +248,7 @@ with h5py.File("a.h5") as f:
     hosts.assert_same_everywhere()
 
 
-@needs_module("numpy")
+@clients.needs_debian("numpy")
 def test_numpy_maps_a_file_for_writing(hosts):
     prelude = "import numpy as np\nwant = np.arange(1000000)\n"
     python(prelude + """
