@@ -15,6 +15,8 @@ import compilers
 import suites
 
 TOP = Path(acached.TOP)
+needs_clang = pytest.mark.skipif(not shutil.which("clang-22"),
+                                 reason="no clang-22")
 
 
 def test_the_source_names_no_enum_that_libraft_0_22_0_lacks():
@@ -46,6 +48,7 @@ def test_a_refusal_of_install_deps_names_the_bundle(tmp_path, uid, programs):
     assert done.returncode == 1 and "make-bundle" in done.stderr, done.stderr
 
 
+@needs_clang
 @pytest.mark.parametrize("compiler", [None, "clang-22"])
 @pytest.mark.parametrize("language, standard", [("c", "c99"), ("c++", "c++11")])
 def test_the_public_header_needs_no_new_standard(compiler, language, standard):
@@ -79,6 +82,7 @@ def configure(program, tmp_path):
     return run
 
 
+@needs_clang
 @pytest.mark.parametrize("new, arguments, chosen", [
     (["gcc", "clang-22"], [], "gcc"),
     (["gcc-14", "clang-22"], [], "gcc-14"),
@@ -89,6 +93,7 @@ def test_configure_finds_a_c23_compiler(configure, new, arguments, chosen):
     assert compiler == chosen + " -std=gnu23", done.stderr
 
 
+@needs_clang
 @pytest.mark.parametrize("new, arguments, cause", [
     ([], [], "no C23 compiler was found"),
     (["gcc"], ["CC=cc"], "CC=cc is not a C23 compiler")])
