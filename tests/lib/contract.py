@@ -17,6 +17,8 @@ import os
 import random
 import time
 
+from fileio import common_length
+
 NAMES = ["a", "b", "c", "d/a", "d/b"]
 # The directory "d" of these names moves between its places.
 PARENTS = ["todo", "done"]
@@ -59,7 +61,7 @@ def with_pending(state, host, edits):
 
 
 def describe(data, other):
-    at = len(os.path.commonprefix([data, other]))
+    at = common_length(data, other)
     return "%d bytes, at %d: %s" % (len(data), at, data[at:at + 8].hex())
 
 

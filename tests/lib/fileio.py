@@ -12,6 +12,12 @@ import pytest
 MIB = 1 << 20
 
 
+def common_length(a, b):
+    """The length of the prefix that two sequences share."""
+    return next((i for i, (x, y) in enumerate(zip(a, b)) if x != y),
+                min(len(a), len(b)))
+
+
 def errno_of(call, *args):
     with pytest.raises(OSError) as e:
         call(*args)

@@ -9,6 +9,8 @@ import os
 import stat
 import struct
 
+from fileio import common_length
+
 MAGIC, END = b"\x89ACM\r\n\x1a\n", b"ACM-END\n"
 TRAILER = struct.Struct("<7Q32s32s8s")
 NO_OWNER = -1
@@ -72,7 +74,7 @@ class Tree:
         records, offset, last = self.records.pop(level), len(self.body), b""
         self.body += numbers(level, len(records), self.text.pop(level))
         for path, fields in records:
-            shared = len(os.path.commonprefix([last, path]))
+            shared = common_length(last, path)
             self.body += numbers(shared) + string(path[shared:]) + fields
             last = path
         return offset, sha256(self.body[offset:])

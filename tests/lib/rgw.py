@@ -145,6 +145,15 @@ def boto_session():
     return boto3.session.Session()
 
 
+def no_default_checksum():
+    """The configuration with which boto3 sends only the checksums that a call
+    names.  Debian's boto3 always does so, and lacks this option."""
+    from botocore.config import Config
+
+    option = "request_checksum_calculation"
+    return {option: "when_required"} if option in Config.OPTION_DEFAULTS else {}
+
+
 def boto_client(endpoint, connections=16, attempts=5):
     import botocore.config
 

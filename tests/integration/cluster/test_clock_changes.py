@@ -54,7 +54,7 @@ def test_clock_jumps_disturb_nothing(cluster, tree, workdir):
     assert "lost" not in masters.run("admin", "report", check=False).stdout
     # Verify that the processes really used these clocks.
     clocks[2].jump(400 * DAY)
-    now = datetime.datetime.utcnow()
+    now = datetime.datetime.now(datetime.UTC).replace(tzinfo=None)
     masters["third"].started.process.terminate()
     [stopped] = acached.wait_for("its log says so", lambda: times(
         masters["third"], "master stopping"), 30)

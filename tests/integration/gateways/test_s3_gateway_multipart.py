@@ -12,6 +12,7 @@ from acached import wait_for
 from fileio import MIB
 from s3_writes import (FIVE, OTHER, Folder, b64, code_of, content, crc32,
                        document, etag_of_parts, own_names)
+from rgw import no_default_checksum
 from s3_gateway import BUCKET, refusal
 
 
@@ -113,8 +114,9 @@ def test_the_checksum_of_an_upload_is_composed_from_its_parts(folder):
     upload = folder.begin("k", ChecksumAlgorithm="SHA256")
     assert refusal(folder.part, upload=upload, number=1, body=b"x",
                    ChecksumAlgorithm="CRC32")[1] == "InvalidRequest"
+    plain = folder.gateway.client(**no_default_checksum())
     parts = [folder.part(upload, 1, FIVE, ChecksumAlgorithm="SHA256"),
-             folder.part(upload, 2, b"end")]
+             folder.part(upload, 2, b"end", plain)]
     expected = b64(hashlib.sha256(hashlib.sha256(FIVE).digest() +
                                   hashlib.sha256(b"end").digest()).digest())
     assert folder.complete(upload, parts)["ChecksumSHA256"] == expected + "-2"

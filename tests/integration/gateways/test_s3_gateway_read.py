@@ -68,10 +68,13 @@ def signed_at(minutes):
     """Shifts the clock with which botocore signs requests."""
     class Clock(datetime.datetime):
         @classmethod
-        def utcnow(cls):
-            return super().utcnow() + datetime.timedelta(minutes=minutes)
-    return mock.patch.object(botocore.auth, "datetime",
-                             mock.Mock(datetime=Clock))
+        def now(cls, tz=None):
+            return super().now(tz) + datetime.timedelta(minutes=minutes)
+
+        @classmethod
+        def utcnow(cls):  # Debian's botocore calls this one.
+            return cls.now(datetime.UTC).replace(tzinfo=None)
+    return mock.patch.object(datetime, "datetime", Clock)
 
 
 # signatures
