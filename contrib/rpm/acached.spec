@@ -17,7 +17,7 @@ License:        Apache-2.0
 Group:          System/Filesystems
 Source0:        %{name}-%{version}.tar.xz
 
-BuildRequires:  (gcc >= 14 or clang >= 22)
+BuildRequires:  gcc >= 14
 BuildRequires:  make
 BuildRequires:  pkgconfig(expat) >= 2.2
 BuildRequires:  pkgconfig(fuse3) >= 3.14

@@ -61,7 +61,7 @@ static struct complete_op *complete_op_of(struct api_request *req)
 
 /* ---- responding ---- */
 
-/* Ignores `code`: an upload that could not be removed expires later. */
+/* Ignores a failure: an upload that could not be removed expires later. */
 static void complete_respond(struct api_request *req, int)
 {
 	struct s3_request *s = s3_of(req);

@@ -389,7 +389,6 @@ def test_an_unreachable_cluster_is_waited_for_up_to_wait_ms(served, opened):
 # Forks before the library is used, so each child initializes it from scratch.
 AT_THE_LIMIT = """
 import os, resource, sys
-import compilers
 import library
 resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
 library.Library(sys.argv[1])

@@ -349,13 +349,13 @@ if __name__ == "__main__":
 """
 
 
-@needs_torch
 @pytest.mark.parametrize("python", [
-    clients.DEBIAN_PYTHON, clients.python("frameworks")],
-    ids=["debian", "current"])
+    pytest.param(clients.DEBIAN_PYTHON, id="debian", marks=needs_torch),
+    pytest.param(clients.python("frameworks"), id="current")])
 def test_loaders_read_batches_at_once_forked_and_spawned(served, start_script,
                                                          python):
-    clients.skip_without("frameworks")
+    if python != clients.DEBIAN_PYTHON:
+        clients.skip_without("frameworks")
     served.proxy.inject({"fault": "stall"})
     script = start_script(LOADERS, served.top, python=python)
     wait_for("a batch is asked for at once", lambda: served.proxy.held() >= 8

@@ -304,7 +304,7 @@ for epoch in range(2):
 
 
 def parquet(options=S3):
-    libraries = SERVERS + "/pyarrow"
+    libraries = SERVERS + "/pyarrow_current"
     data = subprocess.check_output([sys.executable, "-c", """
 import sys, pyarrow, pyarrow.parquet
 pyarrow.parquet.write_table(pyarrow.table(

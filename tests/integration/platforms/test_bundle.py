@@ -14,7 +14,6 @@ import re
 import shutil
 import ssl
 import subprocess
-import sys
 import threading
 import zipfile
 
@@ -22,6 +21,7 @@ import pytest
 
 import acached
 import booted
+import clients
 import certificates
 import hadoop
 from rgw import free_ports
@@ -347,8 +347,8 @@ def install_from_git(tmp_path):
            "--work-tree=.", "-c", "user.name=t", "-c", "user.email=t@test"]
     run(*git, "add", ".")
     run(*git, "commit", "-qm", "all")
-    run(sys.executable, "-m", "venv", "--without-pip", "--system-site-packages",
-        tmp_path / "env")
+    run(clients.DEBIAN_PYTHON, "-m", "venv", "--without-pip",
+        "--system-site-packages", tmp_path / "env")
 
     def install(**variables):
         run(tmp_path / "env/bin/python", "-m", "pip", "install", "--no-index",

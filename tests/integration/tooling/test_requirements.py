@@ -11,7 +11,7 @@ import pytest
 
 import acached
 import clients
-import compilers
+import runner
 import suites
 
 TOP = Path(acached.TOP)
@@ -48,14 +48,14 @@ def test_a_refusal_of_install_deps_names_the_bundle(tmp_path, uid, programs):
     assert done.returncode == 1 and "make-bundle" in done.stderr, done.stderr
 
 
-@needs_clang
-@pytest.mark.parametrize("compiler", [None, "clang-22"])
+@pytest.mark.parametrize("compiler", [
+    "gcc", pytest.param("clang-22", marks=needs_clang)])
 @pytest.mark.parametrize("language, standard", [("c", "c99"), ("c++", "c++11")])
 def test_the_public_header_needs_no_new_standard(compiler, language, standard):
     subprocess.run(
-        [*(compiler or compilers.find()).split(), "-x", language,
-         "-std=" + standard, "-pedantic-errors", "-Wall", "-Wextra", "-Werror",
-         "-fsyntax-only", "-I", TOP / "include", "-"],
+        [compiler, "-x", language, "-std=" + standard, "-pedantic-errors",
+         "-Wall", "-Wextra", "-Werror", "-fsyntax-only", "-I", TOP / "include",
+         "-"],
         input="#include <acached/acached.h>\n", text=True, check=True)
 
 
@@ -96,7 +96,7 @@ def test_configure_finds_a_c23_compiler(configure, new, arguments, chosen):
 @needs_clang
 @pytest.mark.parametrize("new, arguments, cause", [
     ([], [], "no C23 compiler was found"),
-    (["gcc"], ["CC=cc"], "CC=cc is not a C23 compiler")])
+    (["gcc"], ["CC=cc"], "error: cc is not a C23 compiler")])
 def test_configure_refuses_an_older_compiler(configure, new, arguments, cause):
     done, _ = configure(new, *arguments)
     assert done.returncode == 1
@@ -116,8 +116,8 @@ def test_a_new_debian_12_root_gets_the_archive_of_its_compiler(
 
 
 def test_the_tests_run_on_the_python_of_the_project():
-    wanted = (TOP / ".python-version").read_text().strip()
-    assert f"\nPYTHON={wanted}\n" in (TOP / "contrib/install-deps").read_text()
+    wanted = re.search(r"^PYTHON=(.*)",
+                       (TOP / "contrib/install-deps").read_text(), re.M)[1]
     clients.skip_without("python")
     assert "%d.%d" % sys.version_info[:2] == wanted
 
@@ -129,3 +129,35 @@ def test_the_basic_suite_still_runs_on_the_python_of_debian():
         [clients.DEBIAN_PYTHON, "-B", "-m", "pytest", "-p", "no:cacheprovider",
          "-m", "basic", "-k", "test_s3_gateway_read", *suites.BASIC_MODULES],
         cwd=TOP / "tests/integration", check=True)
+
+
+def test_the_move_to_c23_is_no_change_for_the_linters(tmp_path, monkeypatch):
+    def commit(**files):
+        for name, text in files.items():
+            (tmp_path / (name + ".c")).write_text(text)
+        runner.git("add", ".")
+        runner.git("-c", "user.name=t", "-c", "user.email=t@test", "commit",
+                   "-m", "change")
+        return runner.git("rev-parse", "HEAD").strip()
+
+    def lint_after(release):
+        (tmp_path / "contrib/install-deps").write_text(
+            f"PREVIOUS_RELEASE={release}\n")
+        return runner.files_to_lint()
+
+    monkeypatch.setattr(runner, "TOP", str(tmp_path))
+    (tmp_path / "contrib").mkdir()
+    runner.git("init")
+    earlier = commit(respelled="_Bool a;\n", changed="int b;\n")
+    monkeypatch.setattr(runner, "C23_COMMIT", commit(respelled="bool a;\n"))
+    later = commit(changed="long b;\n", added="char c;\n")
+    (tmp_path / "untracked.c").write_text("short d;\n")
+    added = {"ADDED_FILES": "added.c untracked.c"}
+    assert lint_after(earlier) == {
+        "CHANGED_FILES": "added.c changed.c untracked.c", **added}
+    assert lint_after(later) == {"CHANGED_FILES": "untracked.c", **added}
+
+
+@pytest.mark.skipif(not (TOP / ".git").exists(), reason="not a git checkout")
+def test_the_history_has_the_commits_that_lint_starts_from():
+    assert runner.files_to_lint()["ADDED_FILES"]
