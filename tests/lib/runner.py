@@ -88,9 +88,11 @@ SANITIZER_CFLAGS = "CFLAGS=-Og -g1 -Wno-error"
 # Gold links test programs several times as fast.
 GOLD = "-fuse-ld=gold" if shutil.which("ld.gold") else ""
 SANITIZER_LDFLAGS = ["LDFLAGS=" + GOLD] if GOLD else []
-# The unit tests' own files compile in half the time at -Og.
-CHEAP_TESTS = ("--eval=tests/unit/%.o: override CFLAGS += -Og "
-               "-Wno-maybe-uninitialized -Wno-format-truncation",
+# The unit tests' own files compile in half the time at -Og.  GCC then has false
+# warnings, whose names Clang does not know.
+CHEAP_CFLAGS = ("-Og -Wno-unknown-warning-option -Wno-maybe-uninitialized "
+                "-Wno-format-truncation")
+CHEAP_TESTS = ("--eval=tests/unit/%.o: override CFLAGS += " + CHEAP_CFLAGS,
                "--eval=tests/%: private override LDFLAGS += " + GOLD)
 # The options of each build.
 OPTIONS = {"ci": ["CFLAGS=-O2 -g1"], "fuzzers": ["--enable-fuzzers"],

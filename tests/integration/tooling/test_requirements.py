@@ -59,6 +59,12 @@ def test_the_public_header_needs_no_new_standard(compiler, language, standard):
         input="#include <acached/acached.h>\n", text=True, check=True)
 
 
+@needs_clang
+def test_clang_accepts_the_flags_of_the_unit_tests():
+    subprocess.run(["clang-22", "-Werror", *runner.CHEAP_CFLAGS.split(),
+                    "-fsyntax-only", "-xc", os.devnull], check=True)
+
+
 @pytest.fixture
 def configure(program, tmp_path):
     """Runs configure where the names in `new` are C23 compilers, and all others
