@@ -21,6 +21,7 @@ class Authority:
         self.file = os.path.join(top, "ca.pem")
         self.key = os.path.join(top, "ca.key")
         openssl("req", "-x509", *KEY, "-subj", "/CN=test CA", "-days", 2,
+                "-addext", "keyUsage=keyCertSign",  # Python requires it.
                 "-keyout", self.key, "-out", self.file)
 
     def issue(self, name, hosts="IP:127.0.0.1,DNS:localhost", days=1):

@@ -299,14 +299,14 @@ def test_buckets_and_signed_trailers(minio, program, workdir):
 
 
 # For each client: its installation, and scripts that set up, write and read.
-BOTO3 = ("import boto3; s3 = boto3.client('s3')",
-         "s3.upload_fileobj(io.BytesIO(DATA), B, 'k')",
+BOTO3 = ("s3.upload_fileobj(io.BytesIO(DATA), B, 'k')",
          "f = io.BytesIO(); s3.download_fileobj(B, 'k', f)\n"
          "assert f.getvalue() == DATA")
 CLIENTS = {
-    "boto3": ("python", *BOTO3),
-    # Debian's boto3 comes with each client for Debian's Python.
-    "debian-boto3": ("pyarrow", *BOTO3),
+    "boto3": ("python", "import boto3; s3 = boto3.client('s3')", *BOTO3),
+    # "pyarrow" selects Debian's Python, whose boto3 ignores the variable.
+    "debian-boto3": ("pyarrow", "import boto3; s3 = boto3.client('s3', "
+                     "endpoint_url=os.environ['AWS_ENDPOINT_URL_S3'])", *BOTO3),
     "s3fs": ("s3_readers", "import s3fs; fs = s3fs.S3FileSystem()",
              "fs.pipe(URI, DATA)", "assert fs.open(URI).read() == DATA"),
     "pyarrow": ("pyarrow_current", "from pyarrow.fs import FileSystem\n"
