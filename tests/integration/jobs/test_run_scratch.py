@@ -195,15 +195,15 @@ def test_a_signal_and_the_gateway_upload_nothing(job, rgw, bucket):
     bucket.put("d/f", b"stored")
     bucket.proxy.reset()
     task = job.start([sys.executable, "-c", f"""if True:
-        import boto3, os, signal, sys
-        signal.signal(signal.SIGTERM, lambda *_: None)
+        import boto3, os, signal
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
         s3 = boto3.client("s3", endpoint_url=os.environ["AWS_ENDPOINT_URL_S3"])
         os.mkdir("data/n")
         for key in "d/x", "n/x":
             with open("data/" + key, "w") as f:
                 f.write("scratch")
         print(flush=True)
-        sys.stdin.readline()
+        signal.sigwait([signal.SIGTERM])
         with open("data/late", "w") as f:
             os.fsync(f.fileno())
         for key in "d/f", "d/x", "n/x", "late":
@@ -216,7 +216,7 @@ def test_a_signal_and_the_gateway_upload_nothing(job, rgw, bucket):
     assert task.stdout.readline(), task.stderr.read()
     bucket.put("d/x", b"object")
     task.send_signal(signal.SIGTERM)
-    assert job.finish(task, text="\n").split() == [
+    assert job.finish(task).split() == [
         "stored", "object", "missing", "missing"]
     assert methods(bucket.proxy) <= {"get", "head", "list"}
 
