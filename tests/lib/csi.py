@@ -64,7 +64,7 @@ def is_map(field):
 def fill(message, values):
     for name, value in values.items():
         field = message.DESCRIPTOR.fields_by_name[name]
-        repeated = field.label == field.LABEL_REPEATED
+        repeated = field.is_repeated
         if value is None:
             continue
         if is_map(field):
@@ -96,7 +96,7 @@ def as_dict(message):
         value = getattr(message, field.name)
         if is_map(field):
             values[field.name] = {pair.key: pair.value for pair in value}
-        elif field.label == field.LABEL_REPEATED:
+        elif field.is_repeated:
             values[field.name] = [convert(field, one) for one in value]
         elif field.message_type and not message.HasField(field.name):
             values[field.name] = None
