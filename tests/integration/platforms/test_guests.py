@@ -79,7 +79,8 @@ def test_acls_and_unmounts_on_the_nfs_of_the_kernel(program, workdir):
 def arm64_build(tmp_path_factory):
     require(guest.ARM64_16K)
     directory = tmp_path_factory.mktemp("arm64")
-    guest.build_for_arm64(directory, "all", *UNIT_TESTS)
+    # "all" would start a second make, which compiles the same files at once.
+    guest.build_for_arm64(directory, "all-am", *UNIT_TESTS)
     return directory
 
 
