@@ -42,7 +42,7 @@ struct node_cache {
 	struct list next_waiters, waiters;
 
 	struct oversize oversize;
-	struct list paused; /* writes that wait for the end of its pause */
+	struct list paused; /* requests that wait for the end of its pause */
 
 	struct erased_writes erased;
 	uint64_t erased_position; /* of the receivers, at its last tick */

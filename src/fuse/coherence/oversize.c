@@ -65,6 +65,7 @@ static void oversize_fail_parked(struct oversize *o)
 		if (!quiet && o->suspected && ++r->ticks < PARKED_TICKS)
 			continue;
 		list_remove(l);
+		o->guarded -= r->guarded;
 		if (o->suspected)
 			oversize_guard(o, r->thread);
 		r->done(r, -EAGAIN);
@@ -179,15 +180,34 @@ bool oversize_is_paused(const struct oversize *o)
 	return oversize_is_guarding(o) || !list_empty(&o->parked);
 }
 
+static void oversize_park(struct oversize *o, struct oversize_read *r)
+{
+	r->ticks = 0;
+	list_push_back(&o->parked, &r->link);
+	oversize_start_ticking(o);
+}
+
+void oversize_await_quiet(struct oversize *o, struct oversize_read *r)
+{
+	r->guarded = false;
+	if (!oversize_is_quiet(o)) {
+		oversize_park(o, r);
+		return;
+	}
+	oversize_guard(o, r->thread);
+	r->done(r, 0);
+}
+
 void oversize_read_begins(struct oversize *o, struct oversize_read *r,
-			  bool reaches_end)
+			  enum oversize_reach reach)
 {
 	if (r->thread > 0 && r->thread == o->writer)
 		o->write_ticks = 0;
 	r->disturbances = o->disturbances;
 	r->quiet = oversize_is_quiet(o);
-	r->guarded = o->suspected && reaches_end && r->quiet;
-	r->ticks = 0;
+	r->guarded =
+		o->suspected && (reach == READ_PAST_LAST_PAGE ||
+				 (reach == READ_INTO_LAST_PAGE && r->quiet));
 	o->guarded += r->guarded;
 	if (r->guarded)
 		oversize_start_ticking(o);
@@ -198,11 +218,9 @@ void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
 {
 	const bool is_short = end != READ_FULL;
 
-	o->guarded -= r->guarded;
 	if (is_short && o->suspected) {
 		if (!r->quiet || r->disturbances != o->disturbances) {
-			list_push_back(&o->parked, &r->link);
-			oversize_start_ticking(o);
+			oversize_park(o, r);
 			return;
 		}
 		if (end == READ_TO_END)
@@ -212,6 +230,7 @@ void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
 		/* The reader may not have woken up and applied the size yet. */
 		oversize_guard(o, r->thread);
 	}
+	o->guarded -= r->guarded;
 	o->end_cached |= is_short;
 	r->done(r, result);
 }

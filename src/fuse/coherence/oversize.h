@@ -20,9 +20,19 @@
  * the same thread sends another request, and assumed OVERSIZE_QUIET_MS after
  * the reply otherwise.
  *
- * One race remains before Linux 6.9.  A cached append that waits for the READ's
- * page lock is invisible to us, and also makes the kernel ignore the size.
- * Failing the READ would not help, as its retry may take the lock first.
+ * That assumption is wrong for a write that waits for a READ's page lock.  If
+ * the READ fails, the write ends during the retry, which must not fail.  After
+ * our reply to a direct append, newer kernels lock the page at their own end of
+ * file.  So no READ may hold that page then:
+ *
+ * - While a READ covers pages behind the real end, no write is answered.
+ * - A READ that is still queued is invisible.  But a read(2) that passes the
+ *   kernel's end of file first sends a GETATTR.  That is answered only when no
+ *   write is in flight, and writes then pause for the READ.
+ *
+ * Two races remain, in which a write waits for the page lock unseen: a cached
+ * append before Linux 6.9, and an append that is answered just as the
+ * read-ahead of a smaller read(2) reaches the kernel's end of file.
  */
 #pragma once
 
@@ -54,8 +64,8 @@ struct oversize {
 	 * have completed in the kernel. */
 	unsigned write_ticks, notice_ticks, guard_ticks;
 	pid_t writer, reader; /* of write_ticks and guard_ticks */
-	unsigned guarded;     /* READs in flight that must not be disturbed */
-	struct list parked;   /* READs that will fail */
+	unsigned guarded;     /* unanswered READs that no write may overtake */
+	struct list parked;   /* READs that will fail, and GETATTRs */
 	struct timer tick;
 	uint64_t tick_position; /* of the receivers, when `tick` was started */
 };
@@ -100,8 +110,19 @@ bool oversize_size_reported(struct oversize *o, pid_t thread);
 bool oversize_is_guarding(const struct oversize *o);
 bool oversize_is_paused(const struct oversize *o);
 
+/* For the GETATTR of a read(2), while the size is suspected.  r->done is called
+ * when the READ that follows can succeed; its result has no meaning. */
+void oversize_await_quiet(struct oversize *o, struct oversize_read *r);
+
+/* How far a READ extends, compared with the real end of the file. */
+enum oversize_reach : uint8_t {
+	READ_INSIDE,
+	READ_INTO_LAST_PAGE,
+	READ_PAST_LAST_PAGE,
+};
+
 void oversize_read_begins(struct oversize *o, struct oversize_read *r,
-			  bool reaches_end);
+			  enum oversize_reach reach);
 /* r->done gets `result` at once, or -EAGAIN later. */
 void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
 			enum oversize_end end);

@@ -121,6 +121,12 @@ struct pages_io {
 	bool append;
 };
 
+/* Whether the GETATTR of a read(2) must wait for pages_before_read(), if the
+ * node has direct writers (oversize.h). */
+bool pages_size_may_be_too_large(const struct coherence *coherence,
+				 fuse_ino_t node);
+void pages_before_read(struct coherence *coherence, fuse_ino_t node,
+		       pid_t thread, fs_done_fn done, void *arg);
 /* Records a cached READ up to `end` that no write handle serves. */
 void pages_note_read(struct coherence *coherence, fuse_ino_t node,
 		     uint64_t end);

@@ -29,6 +29,45 @@ void pages_note_read(struct coherence *coherence, fuse_ino_t node, uint64_t end)
 	erased_writes_note_filled(&c->erased, 0, page_ceil(end));
 }
 
+bool pages_size_may_be_too_large(const struct coherence *coherence,
+				 fuse_ino_t node)
+{
+	const struct node_cache *c = node_cache_find(coherence, node);
+
+	return c && c->oversize.suspected;
+}
+
+static void pages_on_quiet(struct oversize_read *r, int)
+{
+	page_waiter_end(container_of(r, struct page_waiter, read), 0);
+}
+
+static void getattr_on_invalidated(struct page_waiter *w)
+{
+	w->read.done = pages_on_quiet;
+	oversize_await_quiet(&w->cache->oversize, &w->read);
+}
+
+static void getattr_on_turn(struct page_waiter *w)
+{
+	page_waiter_await(w, getattr_on_invalidated);
+}
+
+/* The GETATTR starts a pause.  It lets waiting writes and invalidations go
+ * first, which a busy reader would otherwise starve. */
+void pages_before_read(struct coherence *coherence, fuse_ino_t node,
+		       pid_t thread, fs_done_fn done, void *arg)
+{
+	struct node_cache *c = node_cache_get(coherence, node);
+	struct page_waiter *w = page_waiter_new(c, NULL, done, arg);
+
+	w->read.thread = thread;
+	w->resume = getattr_on_turn;
+	list_push_back(&c->paused, &w->link);
+	oversize_note_thread(&c->oversize, thread);
+	c->oversize.resumed(&c->oversize);
+}
+
 static void pages_on_read_allowed(struct oversize_read *r, int result)
 {
 	page_waiter_end(container_of(r, struct page_waiter, read), result);
@@ -45,6 +84,17 @@ void pages_read_ends(void *begun, int result)
 	oversize_read_ends(&w->cache->oversize, &w->read, result, end);
 }
 
+static enum oversize_reach read_reach(const struct node_cache *c,
+				      const struct pages_io *io)
+{
+	const uint64_t size = node_cache_size(c), end = io->offset + io->len;
+
+	if (end <= size)
+		return READ_INSIDE;
+	return end > page_ceil(size) ? READ_PAST_LAST_PAGE
+				     : READ_INTO_LAST_PAGE;
+}
+
 void *pages_read_begins(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg)
 {
@@ -56,8 +106,7 @@ void *pages_read_begins(struct coherence *coherence, const struct pages_io *io,
 				  page_ceil(io->offset + io->len));
 	w->read.thread = io->thread;
 	w->read.done = pages_on_read_allowed;
-	oversize_read_begins(&c->oversize, &w->read,
-			     io->offset + io->len > node_cache_size(c));
+	oversize_read_begins(&c->oversize, &w->read, read_reach(c, io));
 	return w;
 }
 

@@ -276,6 +276,32 @@ static void getattr_answer(struct request *r, const void *)
 	fs_getattr(r->req, r->node, NULL);
 }
 
+static void getattr_await_quiet(struct request *r)
+{
+	pages_before_read(r->modules->coherence, r->node,
+			  fuse_req_ctx(r->req)->pid, request_go_on,
+			  request_hold(r));
+}
+
+/* Answers the GETATTR that precedes a cached read. */
+static void getattr_for_read(fuse_req_t req, fuse_ino_t ino)
+{
+	static const struct request_ops ops = { "getattr", getattr_await_quiet,
+						getattr_answer, NULL };
+
+	if (session_direct_is_safe(req) && written_node(req, ino) &&
+	    pages_size_may_be_too_large(coherence_of(req), ino))
+		request_start(change_new(req, &ops, ino, NULL));
+	else
+		fs_getattr(req, ino, NULL);
+}
+
+static void getattr_answer_read(struct request *r, const void *)
+{
+	fuse_req_interrupt_func(r->req, NULL, NULL);
+	getattr_for_read(r->req, r->node);
+}
+
 static void getattr_fail(struct request *r, int)
 {
 	const struct attr nothing = { 0 };
@@ -304,6 +330,9 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 {
 	static const struct request_ops ops = { "getattr", getattr_ask,
 						getattr_answer, getattr_fail };
+	static const struct request_ops reading = { "getattr", getattr_ask,
+						    getattr_answer_read,
+						    getattr_fail };
 	const struct node *n = nodes_get(&view_of(req)->nodes, ino);
 	struct known_name room;
 	const struct known_name *k =
@@ -325,9 +354,11 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 	else if (n && n->write_handle && !stays &&
 		 !write_handle_has_edits(n->write_handle) &&
 		 !name_cache_has_attrs(view_of(req), n->s.version))
-		request_start(change_new(req, &ops, ino, NULL));
+		request_start(change_new(req, fi ? &reading : &ops, ino, NULL));
+	else if (fi)
+		getattr_for_read(req, ino);
 	else
-		fs_getattr(req, ino, fi);
+		fs_getattr(req, ino, NULL);
 }
 
 /* ---- reading and writing ---- */

@@ -119,8 +119,10 @@ def test_a_host_that_appends_without_pause_starves_no_other(two, opened):
     assert get(two.a("f")).count(b"|") == 5 and sorted(passed)[3] < 100
 
 
+@pytest.mark.parametrize(
+    "rounds", [1, pytest.param(50, marks=pytest.mark.full)])
 def test_a_log_truncated_by_another_host_shows_nothing_beyond_its_end(
-        two, opened):
+        two, opened, rounds):
     """Each append again gives the kernel a size that is too large."""
     put(two.a("f"), b"x" * 300000)
     held = opened(two.a("f"), os.O_RDONLY)  # It uses the page cache.
@@ -133,7 +135,7 @@ def test_a_log_truncated_by_another_host_shows_nothing_beyond_its_end(
         return data
 
     try:
-        for letter in b"y", b"z":
+        for letter in [b"y", b"z"] * rounds:
             wait_for("appends", lambda: read_all().endswith(b"x" * 2100), 60)
             put(two.b("f"), b"x" * 300000)
             wait_for("growth", lambda: len(read_all()) > 300000, 60, 0)
