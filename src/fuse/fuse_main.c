@@ -450,6 +450,8 @@ static void start_session(struct server *s)
 	if (s->fs_options.view.snapshot) {
 		dataset_ops(&ops);
 		dataset_retain_versions(&s->fs.view);
+		/* The last process may have admitted other accounts. */
+		session_expire_attrs(s->env->fuse_fd, FUSE_ROOT_ID);
 	} else {
 		start_nodes(s, &ops);
 	}

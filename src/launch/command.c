@@ -104,7 +104,8 @@ void command_help(FILE *out)
 		"async_close, root_squash, acl, xattr, noxattr,");
 	fprintf(out, "  %-26s %s\n", "",
 		"nonempty, noexec, noatime, mount_group=GID,");
-	fprintf(out, "  %-26s %s\n", "", "aligned_direct; see acached(1)");
+	fprintf(out, "  %-26s %s\n", "",
+		"aligned_direct, allow_other; see acached(1)");
 }
 
 bool command_is_csi_role(const char *role)

@@ -424,6 +424,27 @@ static void fuse_mount_note_folder(const struct fuse_mount *m)
 	setenv(CLOSED_VARIABLE, text, 1);
 }
 
+/* /etc/fuse.conf may have changed since the mount, so the kernel is asked. */
+static bool fuse_mount_kernel_bars_others(const struct fuse_mount *m)
+{
+	struct mountinfo t;
+
+	mountinfo_read(&t, MOUNTINFO_OWN);
+	const struct mountinfo_entry *top = mountinfo_top(&t, m->point);
+	const bool bars = top && strcmp(top->type, MOUNTPOINT_TYPE) == 0 &&
+			  !mountinfo_has_option(top->fs_options, "allow_other");
+
+	mountinfo_close(&t);
+	return bars;
+}
+
+void fuse_mount_limit_to_owner(struct fuse_mount *m)
+{
+	if (!m->allow_other && geteuid() >= FIRST_LOGIN_UID &&
+	    !fuse_mount_kernel_bars_others(m))
+		add_role_word(m, "owner_only");
+}
+
 uint32_t fuse_mount_closed(const char *role_words, uint32_t *gid)
 {
 	const char *text = getenv(CLOSED_VARIABLE);

@@ -30,7 +30,12 @@ int fuse_mount_options(struct fuse_mount *m, const char *options,
 /* Finds the last mount_group=GID in m->words. */
 bool fuse_mount_group(const char *role_words, uint32_t *gid);
 
-/* Returns the permissions that the root of a job's mountpoint withholds from
+/* Adds the word owner_only if a login account has mounted m->point without
+ * -o allow_other, and the kernel would let other accounts in.  It is for the
+ * fuse process, whose supervisor may be of a release that lacks this rule. */
+void fuse_mount_limit_to_owner(struct fuse_mount *m);
+
+/* Returns the permissions that the root of a mountpoint withholds from
  * the group *gid and from others.  Sets *gid at least if the two differ. */
 uint32_t fuse_mount_closed(const char *role_words, uint32_t *gid);
 

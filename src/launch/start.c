@@ -770,6 +770,8 @@ int start_child(const struct command *c, start_role_fn run)
 		log_start_writer();
 		if (c->mountpoint)
 			l.mount.point = mem_str(c->mountpoint);
+		if (c->mountpoint && !c->owned) /* A job's keeper decides. */
+			fuse_mount_limit_to_owner(&l.mount);
 		status = run_role(&l, c->child, run, SUPERVISOR_CTL_FD);
 	} else {
 		log_error("invalid configuration", "why=%s", err.msg);

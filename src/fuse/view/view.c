@@ -136,32 +136,72 @@ void view_set_streamed(struct fs_view *view, fuse_ino_t node, bool streamed)
 	view_expire_block_size(view, node);
 }
 
+/* Makes this process's account the owner, with the rights that it had. */
+static void view_take_ownership(struct stat *st)
+{
+	const uid_t uid = geteuid();
+
+	if (st->st_uid == uid)
+		return;
+	const bool is_member =
+		st->st_gid == getegid() || group_member(st->st_gid);
+	const mode_t rights = st->st_mode >> (is_member ? 3 : 0) & 7;
+
+	st->st_mode &= ~(mode_t)(S_ISUID | S_IRWXU);
+	st->st_mode |= rights << 6;
+	st->st_uid = uid;
+}
+
 /* The kernel checks the owner and the mode before it sends us a change.  But
  * scratch entries need only the right to read the storage, and a change to a
  * stored entry is to fail with EROFS.  So each stored entry appears as the
  * user's own, with the rights that the user has, and as writable. */
 static void view_show_as_own(struct stat *st)
 {
-	const uid_t uid = geteuid();
-
-	if (!uid && !private_mount_hides_owners())
+	if (!geteuid() && !private_mount_hides_owners())
 		return;
-	if (st->st_uid != uid) {
-		const bool is_member =
-			st->st_gid == getegid() || group_member(st->st_gid);
-		const mode_t rights = st->st_mode >> (is_member ? 3 : 0) & 7;
-
-		st->st_mode &= ~(mode_t)(S_ISUID | S_IRWXU);
-		st->st_mode |= rights << 6;
-		st->st_uid = uid;
-	}
+	view_take_ownership(st);
 	st->st_mode |= S_IWUSR;
+}
+
+/* A snapshot keeps its root even if the directory is replaced. */
+static bool view_is_root(const struct fs_view *view, uint64_t id)
+{
+	struct snapshot_entry e;
+
+	return id == view->root ||
+	       (view->snapshot &&
+		snapshot_get(view->snapshot, SNAPSHOT_ROOT, &e) &&
+		id == e.attr.id);
+}
+
+/* Otherwise a closed root would admit its owner, and not the mounting user. */
+static bool view_owns_root(const struct fs_view *view)
+{
+	return view->env->o.closed.mode && geteuid() != 0;
+}
+
+bool view_hides_root_owner(const struct fs_view *view)
+{
+	struct attr a;
+
+	return view_owns_root(view) && view_known(view, view->root, &a) &&
+	       a.uid != geteuid();
 }
 
 /* Every path passes the root, so its mode decides who may use the mountpoint.
  * If it must show another group, no account gains rights by that. */
-static void view_close_root(const struct fs_closed *closed, struct stat *st)
+static void view_close_root(const struct fs_view *view, const struct attr *a,
+			    struct stat *st)
 {
+	const struct fs_closed *closed = &view->env->o.closed;
+
+	if (view_owns_root(view) && st->st_uid != geteuid()) {
+		view_take_ownership(st);
+		/* An ACL may give the user as much as its mask. */
+		if (view->env->o.acl && (a->flags & ATTR_HAS_XATTRS))
+			st->st_mode |= (st->st_mode & S_IRWXG) << 3;
+	}
 	if (closed->mode >> 3 != (closed->mode & 7) &&
 	    st->st_gid != closed->gid) {
 		const mode_t common = st->st_mode & st->st_mode >> 3 & 7;
@@ -191,8 +231,8 @@ void view_fill_stat(const struct fs_view *view, const struct attr *a,
 	private_mount_show(&st->st_uid, &st->st_gid, &st->st_mode);
 	if ((a->flags & ATTR_SCRATCH_MOUNT) && !(a->flags & ATTR_WRITABLE))
 		view_show_as_own(st);
-	if (a->id == view->root)
-		view_close_root(&view->env->o.closed, st);
+	if (view->env->o.closed.mode && view_is_root(view, a->id))
+		view_close_root(view, a, st);
 	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);
 	st->st_ctim = timespec_of(a->ctime_ns ? a->ctime_ns : a->mtime_ns);
 	if (S_ISLNK(a->mode))

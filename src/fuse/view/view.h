@@ -99,6 +99,8 @@ bool view_known_node(const struct fs_view *view, fuse_ino_t node,
 		     struct attr *out);
 /* UINT64_MAX: not known. */
 uint64_t view_length(const struct fs_view *view, uint64_t id);
+/* Whether the root is shown as the mounting user's, but has another owner. */
+bool view_hides_root_owner(const struct fs_view *view);
 /* Converts attributes for the kernel.  The second also remembers them. */
 void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		    struct stat *st);

@@ -379,11 +379,27 @@ static bool setattr_is_own(const struct stat *st, int to_set)
 	       (st->st_mode & 07777) != (S_ISDIR(st->st_mode) ? 0755 : 0644);
 }
 
+/* Whether only the owner may do this.  The kernel goes by the shown owner. */
+static bool setattr_needs_owner(int to_set)
+{
+	return (to_set &
+		(FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) ||
+	       (to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_MTIME_NOW)) ==
+		       FUSE_SET_ATTR_MTIME;
+}
+
 void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 		struct fuse_file_info *fi)
 {
 	static const struct request_ops ops = { "setattr", setattr_ask,
 						setattr_answer, setattr_fail };
+
+	if (ino == FUSE_ROOT_ID && fuse_req_ctx(req)->uid != 0 &&
+	    setattr_needs_owner(to_set) &&
+	    view_hides_root_owner(view_of(req))) {
+		fuse_reply_err(req, EPERM);
+		return;
+	}
 	struct request *r = change_new(req, &ops, ino, NULL);
 	struct setattr_state *s = mem_alloc(sizeof(*s));
 	const struct mount_group *group = &r->env->o.mount_group;
