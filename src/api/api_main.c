@@ -241,33 +241,36 @@ static void start_rpc(struct api_process *p)
 	free(address);
 }
 
-/* If the configured port is 0, returns the address at which this service
- * listened before the process was restarted, because clients still use it.
+/* If the configured port is 0, returns the address with the port on which this
+ * service listened before the process restarted, because clients still use it.
  * Otherwise returns NULL.  The caller frees the result. */
 static char *previous_address(const struct role_env *env, const char *name,
 			      const char *configured)
 {
+	const char *port = strrchr(configured, ':');
 	char *path, *key, *line, *address = NULL;
 	struct textfile file = { 0 };
 
-	if (!env->starts || strcmp(strrchr(configured, ':'), ":0") != 0)
+	if (!env->starts || strcmp(port, ":0") != 0)
 		return NULL;
 	path = mem_printf("%s/address", env->dir);
 	key = mem_printf("api.%s=", name);
 	if (textfile_open(&file, path, 4096, NULL) == 0)
 		while (!address && (line = textfile_line(&file)))
 			if (strncmp(line, key, strlen(key)) == 0 &&
-			    strncmp(line + strlen(key), configured,
-				    strlen(configured) - 1) == 0)
-				address = mem_str(line + strlen(key));
+			    strchr(line, ':'))
+				address = mem_printf(
+					"%.*s%s", (int)(port - configured),
+					configured, strrchr(line, ':'));
 	textfile_close(&file);
 	free(key);
 	free(path);
 	return address;
 }
 
-static void start_service(struct api_process *p, struct api_server *s,
-			  const char *address)
+/* Returns -EREMOTE if the service must not listen on `address`. */
+static int start_service(struct api_process *p, struct api_server *s,
+			 const char *address, struct err *err)
 {
 	const struct http_route routes[] = {
 		{ s->service->route, api_server_serve, s }, { 0 }
@@ -282,7 +285,6 @@ static void start_service(struct api_process *p, struct api_server *s,
 		.grow = add_loop,
 		.owner = p,
 	};
-	struct err err = { 0 };
 	char reserved[64];
 	int rv = -ENOENT;
 
@@ -295,19 +297,46 @@ static void start_service(struct api_process *p, struct api_server *s,
 	snprintf(key, sizeof(p->keys[0]), "api.%s", s->service->name);
 	limits.connections = share_of_descriptors(
 		config_uses_https(env->config, key) ? 16 : 8, CONNECTIONS);
+	limits.only_loopback = config_keeps_to_loopback(env->config, key);
 	if (before)
 		rv = http_start_with(&limits, &s->http, p->first.api.loop,
 				     before, routes, NULL);
 	free(before);
 	if (rv)
 		rv = http_start_with(&limits, &s->http, p->first.api.loop,
-				     address, routes, &err);
+				     address, routes, err);
 	if (!rv)
-		s->state = s->service->open(&p->first.api, s->http, &err);
-	if (!s->state) {
-		err_wrap(&err, err.code, "%s", key);
+		s->state = s->service->open(&p->first.api, s->http, err);
+	return s->state ? 0 : err_wrap(err, err->code, "%s", key);
+}
+
+/* Starts a service on 127.0.0.1 instead of its configured host.  That port may
+ * have another use there, which must not stop the other services. */
+static void start_on_loopback(struct api_process *p, struct api_server *s,
+			      const char *configured)
+{
+	const char *key = p->keys[s - p->first.servers];
+	char *address = mem_printf("127.0.0.1%s", strrchr(configured, ':'));
+	struct err err = { 0 };
+	const int rv = start_service(p, s, address, &err);
+
+	if (rv && rv != -EADDRINUSE)
 		fail("cannot start the api process", &err);
-	}
+	char *what = mem_printf(
+		"%s does not listen on %s, because secret keys would cross the "
+		"network unencrypted; it %s %s%s; set http.cert-file and "
+		"http.key-file, or add %s to http.plain if you trust the "
+		"network",
+		key, configured, rv ? "is off, since" : "listens only on",
+		rv ? address : http_address(s->http), rv ? " is in use" : "",
+		key);
+
+	/* After a restart, only the log can show it. */
+	log_warn("other hosts cannot reach this HTTP listener", "why=\"%s\"",
+		 what);
+	role_warn(p->first.api.env, what);
+	free(what);
+	free(address);
 }
 
 static enum http_state probe_state(void *health, struct err *why)
@@ -328,17 +357,14 @@ static void start_services(struct api_process *p)
 						c->api_webhdfs };
 	struct text ready = { 0 };
 	struct err err = { 0 };
-	struct api_server *s;
+	struct api_server *servers = p->first.servers;
 
-	text_add(&ready, " ");
 	for (size_t i = 0; i < API_SERVICES; i++) {
-		s = &p->first.servers[i];
-		s->service = services[i];
-		if (addresses[i][0] == '\0')
-			continue;
-		start_service(p, s, addresses[i]);
-		text_addf(&ready, "%s%s=%s", ready.len > 1 ? " " : "",
-			  p->keys[i], http_address(s->http));
+		servers[i].service = services[i];
+		if (addresses[i][0] &&
+		    start_service(p, &servers[i], addresses[i], &err) &&
+		    err.code != -EREMOTE)
+			fail("cannot start the api process", &err);
 	}
 	if (c->api_http[0])
 		api_health_start(&p->health, p->first.api.loop,
@@ -351,8 +377,18 @@ static void start_services(struct api_process *p)
 					   p->first.api.env->starts > 0 };
 	if (http_admin_start(&p->admin, p->first.api.loop, c->api_http, &err))
 		fail("cannot start the api process", &err);
+	/* These come last, so that they take no port from another listener. */
+	for (size_t i = 0; i < API_SERVICES; i++)
+		if (addresses[i][0] && !servers[i].http)
+			start_on_loopback(p, &servers[i], addresses[i]);
+	text_add(&ready, " ");
+	for (size_t i = 0; i < API_SERVICES; i++)
+		if (servers[i].http)
+			text_addf(&ready, "%s%s=%s", ready.len > 1 ? " " : "",
+				  p->keys[i], http_address(servers[i].http));
 	if (p->admin.http)
-		text_addf(&ready, " api.http=%s", http_address(p->admin.http));
+		text_addf(&ready, "%sapi.http=%s", ready.len > 1 ? " " : "",
+			  http_address(p->admin.http));
 	p->addresses = mem_str(ready.at + 1);
 	text_close(&ready);
 }

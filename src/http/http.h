@@ -83,6 +83,8 @@ struct http_limits {
 	size_t head_bytes;
 	/* With HTTPS, a connection needs three descriptors. */
 	struct http_tls_options tls;
+	/* The start fails with -EREMOTE unless the address is on loopback. */
+	bool only_loopback;
 
 	/* If above 1, up to so many servers share the address, and each gets an
 	 * equal part of `connections`.  `grow` is called when a client connects

@@ -151,8 +151,21 @@ static void on_readable(void *owner, int, unsigned)
 
 /* ---- the socket ---- */
 
+static bool is_loopback(const struct sockaddr *sa)
+{
+	const struct sockaddr_in *v4 = (const void *)sa;
+	const struct sockaddr_in6 *v6 = (const void *)sa;
+
+	if (sa->sa_family == AF_INET)
+		return ntohl(v4->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+	return IN6_IS_ADDR_LOOPBACK(&v6->sin6_addr) ||
+	       (IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr) &&
+		v6->sin6_addr.s6_addr[12] == IN_LOOPBACKNET);
+}
+
 /* "HOST:PORT", "[HOST]:PORT": a listening socket, or a negative code. */
-static int listen_on(const char *address, bool reserved, struct err *err)
+static int listen_on(const char *address, bool reserved, bool only_loopback,
+		     struct err *err)
 {
 	const struct addrinfo hints = {
 		.ai_flags = AI_NUMERICSERV | AI_PASSIVE,
@@ -176,6 +189,11 @@ static int listen_on(const char *address, bool reserved, struct err *err)
 	if (rv)
 		return err_set(err, -EINVAL, "%s: %s", address,
 			       gai_strerror(rv));
+	if (only_loopback && !is_loopback(ai->ai_addr)) {
+		freeaddrinfo(ai);
+		return err_set(err, -EREMOTE, "%s is not a loopback address",
+			       address);
+	}
 	fd = socket(ai->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK,
 		    0);
 	if (fd < 0 ||
@@ -229,8 +247,8 @@ int http_listener_new(struct http_listener **out, struct loop *loop,
 {
 	const size_t mark = strlen(HTTP_RESERVED);
 	const bool reserved = strncmp(address, HTTP_RESERVED, mark) == 0;
-	const int fd =
-		listen_on(address + (reserved ? mark : 0), reserved, err);
+	const int fd = listen_on(address + (reserved ? mark : 0), reserved,
+				 limits->only_loopback, err);
 	struct http_listener *l;
 
 	if (fd < 0)

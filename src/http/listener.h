@@ -13,7 +13,7 @@
 
 struct http_listener;
 
-/* Uses `loops`, `grow` and `owner` of `limits`. */
+/* Uses `only_loopback`, `loops`, `grow` and `owner` of `limits`. */
 int http_listener_new(struct http_listener **out, struct loop *loop,
 		      const char *address, const struct http_limits *limits,
 		      struct err *err) MUST_CHECK;

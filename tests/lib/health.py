@@ -55,6 +55,7 @@ class Site:
         self.masters.wait_voters(3)
         self.worker1 = cluster.worker_node(
             "w1", "--set", "api.web=%s:0" % hosts[0].address,
+            "--set", "http.plain=api.web",
             "--set", "worker.capacity=100M", host=hosts[0])
         acached.wait_for("worker 1", lambda: self.report().get("workers"), 60)
         self.worker2 = cluster.worker_node(

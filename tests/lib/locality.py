@@ -31,11 +31,12 @@ class Spread:
         self.master = cluster.master_node(
             *("--set=api.%s=%s:0" % (api, hosts.gateway) for api in gateways),
             "--set", "block.size=%d" % BLOCK, "--set=api.webhdfs-auth=simple",
-            listen=hosts.gateway + ":0")
+            "--set=http.plain=api.webhdfs", listen=hosts.gateway + ":0")
         self.workers = [cluster.worker_node(
             h.name, "--set", "worker.capacity=1G", "--set", "api.webhdfs=%s:0" %
             ("0.0.0.0" if h is hosts[-1] else h.address),
-            "--set=api.webhdfs-auth=simple", host=h)
+            "--set=api.webhdfs-auth=simple", "--set=http.plain=api.webhdfs",
+            host=h)
             for h in hosts.all]
         cluster.wait_workers(len(self.workers))
         cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)

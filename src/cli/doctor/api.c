@@ -1,7 +1,7 @@
 /*
  * The `api` check of `admin doctor`.  If this host runs the S3 gateway, the
  * WebHDFS gateway or the web UI, it checks that their process responds, and
- * warns if they serve unencrypted HTTP to other hosts.
+ * warns if they have an address for other hosts, but no HTTPS.
  */
 
 #include <stdlib.h>
@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "cli/doctor/doctor.h"
 #include "cli/process.h"
+#include "runtime/config/config.h"
 #include "runtime/loop/timeout.h"
 
 #define TIMEOUT_MS timeout_scaled(3000)
@@ -40,17 +41,43 @@ static char *api_setting(const struct settings_reply *r, const char *key)
 	return mem_str("");
 }
 
+static bool api_is_named_plain(const struct settings_reply *r, const char *key)
+{
+	char *plain = api_setting(r, "http.plain"), *rest = plain, *word;
+	bool named = false;
+
+	while ((word = strsep(&rest, ", \t")))
+		named |= strcmp(word, key) == 0;
+	free(plain);
+	return named;
+}
+
 static bool api_uses_https(const struct settings_reply *r, const char *key)
 {
 	char *certificate = api_setting(r, "http.cert-file");
-	char *plain = api_setting(r, "http.plain"), *rest = plain, *word;
-	bool https = certificate[0] == '/';
+	const bool https = certificate[0] == '/' && !api_is_named_plain(r, key);
 
-	while ((word = strsep(&rest, ", \t")))
-		https &= strcmp(word, key) != 0;
 	free(certificate);
-	free(plain);
 	return https;
+}
+
+static void api_warn_of_http(struct finding *f, const struct settings_reply *r,
+			     const char *key, const char *address)
+{
+	if (config_takes_secrets(key) && !api_is_named_plain(r, key))
+		FOUND(f, WARN,
+		      "enable HTTPS with http.cert-file and http.key-file, or "
+		      "list it in http.plain if the network is trusted",
+		      "%s is %.200s, but without HTTPS this release serves it "
+		      "only on loopback",
+		      key, address);
+	else
+		FOUND(f, WARN,
+		      "enable HTTPS with http.cert-file and http.key-file, "
+		      "unless the network is trusted",
+		      "%s serves other hosts at %.200s, and HTTP is not "
+		      "encrypted",
+		      key, address);
 }
 
 static int on_settings(void *arg, const void *reply)
@@ -71,12 +98,7 @@ static int on_settings(void *arg, const void *reply)
 		if (is_gateway_key(key) && !is_loopback(address) &&
 		    !api_uses_https(r, key)) {
 			warned = true;
-			FOUND(f, WARN,
-			      "enable HTTPS with http.cert-file and "
-			      "http.key-file, unless the network is trusted",
-			      "%s serves other hosts at %.200s, and HTTP is "
-			      "not encrypted",
-			      key, address);
+			api_warn_of_http(f, r, key, address);
 		}
 		free(key);
 		free(address);

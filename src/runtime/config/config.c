@@ -405,12 +405,29 @@ static int check(const struct config *c, struct err *err)
 	return rv ? rv : check_twice(c, err);
 }
 
-bool config_uses_https(const struct config *c, const char *listener)
+static bool config_names_plain(const struct config *c, const char *listener)
 {
 	for (size_t i = 0; c->http_plain[i]; i++)
 		if (strcmp(c->http_plain[i], listener) == 0)
-			return false;
-	return c->http_cert_file[0] != '\0';
+			return true;
+	return false;
+}
+
+bool config_uses_https(const struct config *c, const char *listener)
+{
+	return c->http_cert_file[0] && !config_names_plain(c, listener);
+}
+
+bool config_takes_secrets(const char *listener)
+{
+	return strcmp(listener, "api.web") == 0 ||
+	       strcmp(listener, "api.webhdfs") == 0;
+}
+
+bool config_keeps_to_loopback(const struct config *c, const char *listener)
+{
+	return config_takes_secrets(listener) && !c->http_cert_file[0] &&
+	       !config_names_plain(c, listener);
 }
 
 static int load(struct config *c, const char *file, const char *const *sets,

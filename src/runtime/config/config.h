@@ -109,6 +109,10 @@ void config_set_in_use(const struct config *c);
 
 /* Whether the listener with that key, such as "api.s3", uses HTTPS. */
 bool config_uses_https(const struct config *c, const char *listener);
+/* Whether its clients send secret keys.  Those of S3 send only signatures. */
+bool config_takes_secrets(const char *listener);
+/* Whether it must listen only on loopback, whatever its address is. */
+bool config_keeps_to_loopback(const struct config *c, const char *listener);
 
 /* Sets the key CONFIG_AT_... to `text`, which comes from `where`. */
 int config_set(struct config *c, int key, const char *text, const char *where,

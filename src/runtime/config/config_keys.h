@@ -252,7 +252,8 @@
 	K("api.webhdfs", door, api_webhdfs, "", "PORT, or HOST:PORT",          \
 	  "Address of the WebHDFS and HttpFS gateway, which runs alongside "   \
 	  "a master or a worker. A port without a host listens on the "        \
-	  "loopback address. Disabled if empty.")                              \
+	  "loopback address. Other hosts need http.cert-file or http.plain. "  \
+	  "Disabled if empty.")                                                \
 	K("api.webhdfs-redirect", choice, api_webhdfs_redirect, "on",          \
 	  "on, off",                                                           \
 	  "Whether the WebHDFS gateway redirects clients to the workers' "     \
@@ -277,7 +278,8 @@
 	K("api.web", door, api_web, "", "PORT, or HOST:PORT",                  \
 	  "Address of the web UI and its JSON API, which run alongside a "     \
 	  "master or a worker. A port without a host listens on the "          \
-	  "loopback address. Disabled if empty.")                              \
+	  "loopback address. Other hosts need http.cert-file or http.plain. "  \
+	  "Disabled if empty.")                                                \
 	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \
 	  "Address on which the process that runs the gateways and the web "   \
 	  "UI serves /metrics, /healthz, /livez and /readyz over HTTP. "       \
@@ -326,7 +328,9 @@
 	  "api.s3, api.webhdfs, api.web, api.http, master.http, worker.http, " \
 	  "fuse.http, csi.http",                                               \
 	  "A list of the listeners that keep using plain HTTP although "       \
-	  "http.cert-file is set.")                                            \
+	  "http.cert-file is set. Without that key, api.webhdfs and api.web "  \
+	  "listen only on loopback unless they are listed here, because "      \
+	  "their clients send secret keys.")                                   \
 	K("storage.proxy", proxy, storage_proxy, "",                           \
 	  "[http[s]://]HOST[:PORT], environment or none",                      \
 	  "HTTP proxy for storages and their token services, unless a "        \

@@ -187,6 +187,7 @@ def test_servers_return_with_new_addresses_in_any_order(make_site,
     client = library.Library(library.beside(site.cluster.program),
                              masters="node1", state_dir=site.cluster.dir)
     gateway = site.start("worker", h[3], "--set", "api.webhdfs=0.0.0.0:9870",
+                         "--set", "http.plain=api.webhdfs",
                          "--set", "api.webhdfs-auth=simple",
                          "--set", "api.webhdfs-redirect=off", "--set",
                          "worker.capacity=1M", listen="node4")
@@ -289,6 +290,7 @@ def test_a_client_on_the_second_network_reaches_leader_and_workers(make_site,
         site.start("master", host, "--join", "node1", listen=both(host))
     for host in servers[:2]:
         site.start("worker", host, "--set", "api.webhdfs=0.0.0.0:9870",
+                   "--set", "http.plain=api.webhdfs",
                    "--set", "api.webhdfs-auth=simple", listen=both(host))
     site.mount(servers[0])
     site.wait_workers(servers[0], 2)

@@ -91,7 +91,8 @@ def test_by_default_a_name_counts_from_its_own_account(clusters, listen, host):
     if os.geteuid():
         pytest.skip("needs root")
     c = clusters()
-    master = c.master_node("--set", f"api.webhdfs={listen}:0")
+    master = c.master_node("--set", f"api.webhdfs={listen}:0",
+                           "--set", "http.plain=api.webhdfs")
     c.add_user("ada", "--uid", "4401")
     c.add_user("boss", "--uid", "0")
     address = host + ":" + master.ready["api.webhdfs"].rpartition(":")[2]
@@ -394,6 +395,7 @@ def test_trusting_names_beyond_loopback_logs_a_warning(
         clusters, address, mode, warns):
     c = clusters()
     c.master_node("--set", "api.webhdfs=" + address,
+                  "--set", "http.plain=api.webhdfs",
                   "--set", "api.webhdfs-auth=" + mode)
     c.stop()
     assert ("does not verify user names" in c.log_text()) == warns
