@@ -281,9 +281,16 @@ gateways:
     enabled: true
     # secret, kerberos, or simple, which trusts any user name.
     auth: secret
+    # Without `tlsSecret`: true serves other pods over plain HTTP, which exposes
+    # the users' secret keys to the network.  With false, only `kubectl
+    # port-forward` reaches the gateway.  null is like false, but an upgrade that
+    # would cut off the service fails, as does another type than ClusterIP.
+    plainHttp: null
     service: {type: ClusterIP, port: 9870, annotations: {}}
   web:
     enabled: true
+    # As for webhdfs.
+    plainHttp: null
     service: {type: ClusterIP, port: 19999, annotations: {}}
 
 # ---- Monitoring and network policy ----

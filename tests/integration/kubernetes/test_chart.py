@@ -130,6 +130,35 @@ def test_webhdfs_asks_for_a_secret(minimal):
             for name in ("s3", "webhdfs", "web")} <= set(minimal)
 
 
+@pytest.mark.parametrize("values, webhdfs, web, plain", [
+    ({}, "127.0.0.1", "127.0.0.1", None),
+    ({"gateways.webhdfs.plainHttp": True, "gateways.web.plainHttp": False},
+     "0.0.0.0", "127.0.0.1", "api.webhdfs"),
+    ({"gateways.web.plainHttp": True, "ipv6": True},
+     "127.0.0.1", "[::]", "api.web"),
+    ({"gateways.web.plainHttp": True, "gateways.tlsSecret": "https"},
+     "0.0.0.0", "0.0.0.0", "master.http,api.http")])
+def test_secret_keys_stay_in_the_pod_without_https(values, webhdfs, web, plain):
+    master = pod_specs(render(values))["acached-master"]["containers"][0]
+    sets = dict(word.split("=")[1:] for word in master["args"][1:])
+    assert sets["api.webhdfs"] == webhdfs + ":9870"
+    assert sets["api.web"] == web + ":19999"
+    assert sets.get("http.plain") == plain
+    assert not sets["api.s3"].startswith("127.")
+
+
+@pytest.mark.parametrize("values, named", [
+    ({}, {"web", "webhdfs"}), ({"gateways.tlsSecret": "https"}, set()),
+    ({"gateways.web.plainHttp": False}, {"webhdfs"}),
+    ({"gateways.web.plainHttp": True, "gateways.webhdfs.enabled": False},
+     set())])
+def test_an_upgrade_that_may_cut_off_a_service_names_the_value(values, named):
+    p = helm("template", "--is-upgrade", "acached", values=values)
+    assert bool(p.returncode) == bool(named), p.stderr
+    assert {name for name in ("web", "webhdfs")
+            if f"gateways.{name}.plainHttp" in p.stderr} == named
+
+
 def test_an_upgrade_does_not_replace_the_standby(minimal):
     changed = render({"master.replicas": 5, "config": {"log.level": "debug"}})
     standby = "DaemonSet", "acached-standby"
@@ -272,6 +301,7 @@ def test_the_schema_names_the_path_of_each_mistake():
     ({"storage.options.aws.secretKey": "x"}, "storage.options.aws.secretKey:"),
     ({"hostNetwork": True, "networkPolicy.enabled": True},
      "networkPolicy.enabled: a network policy does not apply"),
+    ({"gateways.web.service.type": "LoadBalancer"}, "gateways.web.plainHttp:"),
     ({"storages.b": {"uri": "s3://b", "path": "/"}}, "storages.b.path: /"),
     ({"volumes.acached.path": "/a"}, "volumes.acached.name: claim already")])
 def test_other_mistakes_are_refused_with_their_path(values, message):

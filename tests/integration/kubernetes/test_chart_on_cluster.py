@@ -126,7 +126,11 @@ def test_an_upgrade_from_a_release(node, bucket, monkeypatch):
         release.acached("fs", "setWriteType", "/kept", "must_cache")
         job = node.job(release.claim).wait_ready()
         job.sh("echo x >/data/kept/x")
-        release.upgrade({"image.tag": kubernetes.FIRST_TAG}, "--reuse-values")
+        assert "gateways.webhdfs.plainHttp, gateways.web.plainHttp" in \
+            release.upgrade({"image.tag": kubernetes.FIRST_TAG},
+                            "--reuse-values", fails=True)
+        release.upgrade({"gateways.webhdfs.plainHttp": True,
+                         "gateways.web.plainHttp": False}, "--reuse-values")
         release.wait_ready()
         assert node.pod_of("guard")
         assert release.pod("worker").get()["spec"]["priorityClassName"] == \

@@ -82,6 +82,7 @@ def wait_until_uninstalled(node):
         if "job-name" not in pod["metadata"]["labels"]])
 
 
+PLAIN_HTTP = {"web": {"plainHttp": True}, "webhdfs": {"plainHttp": True}}
 CLIENT = """
 import sys, boto3, requests
 WEBHDFS = "http://acached-webhdfs:9870/webhdfs/v1/dir/b?op=OPEN&user.name=ada"
@@ -117,7 +118,7 @@ def test_three_masters_their_secrets_and_a_lost_disk(node, bucket):
         "image": {"repository": kubernetes.REPOSITORY,
                   "tag": kubernetes.FIRST_TAG},
         "storage": {"uri": bucket.uri, "secret": "keys"},
-        "extraEnv": kubernetes.NO_CLOUD})
+        "gateways": PLAIN_HTTP, "extraEnv": kubernetes.NO_CLOUD})
     release.install(wait=False)
     before = wait_for_masters(release, 3)
     cluster = cluster_id(release)
@@ -405,10 +406,42 @@ def test_own_key_disks_https_and_a_changed_secret(node, bucket):
 
 def test_a_pod_reads_through_the_gateway_of_its_node(node, bucket):
     bucket.put("dir/b", b"world")
-    release = node.install(bucket)
+    release = node.install(bucket, {"gateways": PLAIN_HTTP})
     release.upgrade({"gateways.s3.onWorkers": True})
     ada = ask(release, "admin", "user", "add", "ada", "--uid", "1000")
     job = node.job(command=[
         "python3", "-c", CLIENT.replace("acached-s3:", "acached-s3-local:")
         .replace("master-2", "master-0"), ada["access_key"], ada["secret_key"]])
     assert job.wait_succeeded().split() == ["world"] * 12
+
+
+PORT_FORWARD = """
+kubectl port-forward service/acached-web 19999:19999 >/dev/null &
+trap "kill $!" EXIT
+curl -fsS --retry 30 --retry-connrefused --retry-delay 1 -u ada:%s \\
+    http://127.0.0.1:19999/api/v1/cluster
+"""
+
+
+def test_without_https_only_port_forward_reaches_the_web_ui(node, bucket):
+    def open_ports():
+        found = set()
+        for port in (9000, 9870, 19999):
+            with contextlib.suppress(ConnectionRefusedError):
+                release.pod("master").http(port, "/")
+                found.add(port)
+        return found
+
+    release = node.install(bucket)
+    assert open_ports() == {9000}
+    ada = ask(release, "admin", "user", "add", "ada", "--uid", "1000")
+    assert "acached-master-0" in node.sh(PORT_FORWARD % ada["secret_key"])
+
+    release.upgrade({"gateways.webhdfs.plainHttp": True})
+    assert open_ports() == {9000, 9870}
+    del release.values["gateways"]
+    said = release.upgrade({}, fails=True)
+    assert "gateways.webhdfs.plainHttp" in said and "gateways.web." not in said
+    assert open_ports() == {9000, 9870}
+    release.upgrade({"gateways.webhdfs.plainHttp": False})
+    assert open_ports() == {9000}

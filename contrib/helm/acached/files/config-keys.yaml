@@ -88,4 +88,4 @@ chart:
   csi.http: ""
   http.cert-file: use gateways.tlsSecret
   http.key-file: use gateways.tlsSecret
-  http.plain: ""
+  http.plain: use gateways.webhdfs.plainHttp or gateways.web.plainHttp

@@ -78,6 +78,19 @@ csi.http: "{{ include "acached.anyAddress" $root }}:7100"
 {{- end }}
 {{- end }}
 
+{{/*
+The gateways that listen only on their pods' loopback, as a JSON array.  Their
+clients send secret keys, so other pods need HTTPS or the value plainHttp.
+*/}}
+{{- define "acached.loopbackGateways" -}}
+{{- $names := list }}
+{{- range list "webhdfs" "web" }}
+{{- $gateway := get $.Values.gateways . }}
+{{- if and $gateway.enabled (not $.Values.gateways.tlsSecret) (not $gateway.plainHttp) }}{{ $names = append $names . }}{{ end }}
+{{- end }}
+{{- toJson $names }}
+{{- end }}
+
 {{/* All storages with their defaults, as a JSON array.  `value` is the path in the values. */}}
 {{- define "acached.storages" -}}
 {{- $all := list }}{{ $result := list }}{{ $paths := dict }}

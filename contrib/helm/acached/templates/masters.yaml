@@ -22,6 +22,11 @@
 {{- $_ := set $scheduling.affinity "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $spread) }}
 {{- end }}
 {{- $hasGateways := or $gateways.s3.enabled $gateways.webhdfs.enabled $gateways.web.enabled }}
+{{- $loopback := include "acached.loopbackGateways" . | fromJsonArray }}
+{{- $plain := list }}
+{{- range list "webhdfs" "web" }}
+{{- if and (get $gateways .).enabled (not (has . $loopback)) }}{{ $plain = append $plain (print "api." .) }}{{ end }}
+{{- end }}
 {{- $journal := dict "name" "journal" "mountPath" "/var/lib/acached" }}
 
 {{- define "acached.advertise" -}}
@@ -117,17 +122,19 @@ spec:
             - --set=api.s3={{ $any }}:9000
             {{- end }}
             {{- if $gateways.webhdfs.enabled }}
-            - --set=api.webhdfs={{ $any }}:9870
+            - --set=api.webhdfs={{ has "webhdfs" $loopback | ternary "127.0.0.1" $any }}:9870
             - --set=api.webhdfs-auth={{ $gateways.webhdfs.auth }}
             - --set=api.webhdfs-redirect=off
             {{- end }}
             {{- if $gateways.web.enabled }}
-            - --set=api.web={{ $any }}:19999
+            - --set=api.web={{ has "web" $loopback | ternary "127.0.0.1" $any }}:19999
             {{- end }}
             {{- if $gateways.tlsSecret }}
             - --set=http.cert-file=/etc/acached-https/tls.crt
             - --set=http.key-file=/etc/acached-https/tls.key
             - --set=http.plain=master.http,api.http
+            {{- else if $plain }}
+            - --set=http.plain={{ join "," $plain }}
             {{- end }}
           env:
             {{- include "acached.masterEnv" . | nindent 12 }}
