@@ -62,6 +62,7 @@ class Reply(typing.NamedTuple):
     status: int = 200
     body: bytes = b""
     headers: dict = {}
+    sized: bool = True  # Only the reply to a HEAD may lack its length.
 
 
 class S3Error(Exception):
@@ -161,7 +162,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(reply.status)
         for name, value in reply.headers.items():
             self.send_header(name, value)
-        self.send_header("Content-Length", len(reply.body))
+        if reply.sized:
+            self.send_header("Content-Length", len(reply.body))
         self.end_headers()
         if self.command != "HEAD":
             self.wfile.write(reply.body)

@@ -467,7 +467,7 @@ static void on_eof_checked(struct http_call *c)
 					 "that lies within the object"));
 }
 
-static void on_success(struct http_call *c)
+void http_call_accept(struct http_call *c)
 {
 	int rv = c->checked ? 0 : check_answer(c);
 
@@ -483,6 +483,16 @@ static void on_success(struct http_call *c)
 	} else {
 		http_call_whole(c);
 	}
+}
+
+static void on_success(struct http_call *c)
+{
+	const struct http_answer *a = &c->req.answer;
+
+	if (c->head && a->status == 200 && a->length < 0 && c->ops->measure)
+		c->ops->measure(c);
+	else
+		http_call_accept(c);
 }
 
 static void on_no_answer(struct http_call *c, int rv)

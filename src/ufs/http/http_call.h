@@ -76,10 +76,10 @@ void http_storage_close(struct http_storage *s);
 struct http_call;
 
 /*
- * make(), on_error() and whole() must each continue the call with one of the
- * functions below (http_call_send(), http_call_end(), http_call_retry(), ...),
- * immediately or later.  A driver that defers this must cancel its own wait
- * before it calls http_call_cancel().
+ * make(), on_error(), measure() and whole() must each continue the call with
+ * one of the functions below (http_call_send(), http_call_end(),
+ * http_call_retry(), ...), immediately or later.  A driver that defers this
+ * must cancel its own wait before it calls http_call_cancel().
  */
 struct http_call_ops {
 	/*
@@ -111,6 +111,10 @@ struct http_call_ops {
 	 * request; `err` has the reason.  Returns true to resend immediately,
 	 * after arranging for make() to build the request differently. */
 	bool (*adapt)(struct http_call *c);
+	/* Optional.  Called if the response to a HEAD has status 200 and no
+	 * length.  It may complete `req.answer`, and call http_call_accept().
+	 */
+	void (*measure)(struct http_call *c);
 	/* Optional; the default is http_call_end(c, 0).  Called when all
 	 * requested data has arrived. */
 	void (*whole)(struct http_call *c);
@@ -234,6 +238,8 @@ void http_call_send(struct http_call *c);
  * resumes by itself. */
 void http_call_note_progress(struct http_call *c);
 
+/* Checks a successful response, and continues the call.  For measure(). */
+void http_call_accept(struct http_call *c);
 /* Completes the call with 0, or with the code in `err`. */
 void http_call_end(struct http_call *c, int rv);
 /* Retries after a backoff, because `err` is transient.  Fails the call if no

@@ -79,7 +79,8 @@ static bool is_own_attempt(const struct ufs_write *w, const struct ufs_stat *st,
 
 static bool publish_may_send(const struct http_publish *p)
 {
-	return p->attempt < (p->once ? 1 : HTTP_PUBLISH_ATTEMPTS);
+	return p->attempt <
+	       (p->once ? 1 : HTTP_PUBLISH_ATTEMPTS + p->extra_attempts);
 }
 
 /* Continues a write with a lenient condition whose target cannot be inspected.

@@ -36,6 +36,7 @@ struct http_publish {
 	bool enforced; /* The server is known to honour the condition. */
 	bool once;     /* send() cannot be repeated. */
 	bool omitted;  /* send() cannot pass the condition to the server. */
+	unsigned extra_attempts; /* beyond HTTP_PUBLISH_ATTEMPTS */
 
 	unsigned attempt;
 

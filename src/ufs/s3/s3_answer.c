@@ -99,6 +99,8 @@ void s3_answer_take(struct s3_answer *a, const char *name, const char *value)
 	if (strcasecmp(name, "x-amz-bucket-region") == 0)
 		snprintf(a->bucket_region, sizeof(a->bucket_region), "%s",
 			 value);
+	else if (strcasecmp(name, "x-amz-version-id") == 0)
+		a->has_version_id = value[0] && strcmp(value, "null") != 0;
 	else if (strcasecmp(name, "x-amz-checksum-crc32c") == 0)
 		set_checksum(a->crc32c, value, strlen(value));
 	else if (strcasecmp(name, "x-amz-checksum-crc32") == 0)

@@ -31,8 +31,10 @@ struct s3_answer {
 	char crc64ecma[24]; /* of the whole object, in decimal */
 	/* The checksums are composite (of the parts' checksums). */
 	bool of_parts;
-	bool packed;      /* Google stores the object gzip-compressed */
-	bool etag_no_md5; /* because of encryption, the ETag is not an MD5 */
+	bool is_gzip;        /* Content-Encoding */
+	bool has_version_id; /* other than "null" */
+	bool packed;         /* Google stores the object gzip-compressed */
+	bool etag_no_md5;    /* because of encryption, the ETag is not an MD5 */
 };
 
 /* Whether a header describes the request or its connection, not the object. */

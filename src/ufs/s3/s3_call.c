@@ -2,11 +2,13 @@
 
 #include <errno.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/server_time.h"
 #include "codec/url.h"
 #include "ufs/s3/s3_adapt.h"
 #include "ufs/s3/s3_request.h"
+#include "ufs/s3/s3_size.h"
 #include "ufs/ufs_expiry.h"
 
 enum { MAX_RENEWALS = 3 /* of keys, for one call */ };
@@ -35,11 +37,15 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 
 	s3_answer_take(&call->answer, name, value);
 	s3_answer_correct_status(&call->answer, &r->answer);
+	call->s3->has_versions |= call->answer.has_version_id;
 	if (call->object_fields && !s3_answer_is_transient(name)) {
 		text_addn(call->object_fields, name, strlen(name) + 1);
 		text_addn(call->object_fields, value, strlen(value) + 1);
 	}
-	if (call->on_field)
+	if (strcasecmp(name, "Content-Encoding") == 0 &&
+	    strcmp(value, "gzip") == 0)
+		call->answer.is_gzip = true;
+	else if (call->on_field)
 		call->on_field(call, name, value);
 }
 
@@ -282,11 +288,19 @@ static bool s3_call_adapt(struct http_call *http)
 	return s3_adapt_length(to_call(http));
 }
 
+static void s3_call_measure(struct http_call *http)
+{
+	s3_size_measure(to_call(http));
+}
+
 static void s3_call_whole(struct http_call *http)
 {
 	struct s3_call *call = to_call(http);
 
 	s3_adapt_worked(call);
+	/* Only now is it known to be the object's own (s3_size.h). */
+	if (call->answer.is_gzip && call->on_field)
+		call->on_field(call, "Content-Encoding", "gzip");
 	call->body_error = NULL;
 	if (!call->on_whole || call->on_whole(call)) {
 		http_call_end(http, 0);
@@ -398,6 +412,7 @@ static const struct http_call_ops ops = {
 	.on_error = s3_call_judge,
 	.is_throttled = s3_call_is_throttled,
 	.adapt = s3_call_adapt,
+	.measure = s3_call_measure,
 	.whole = s3_call_whole,
 	.explain = s3_call_explain,
 };
@@ -454,6 +469,10 @@ void s3_call_start(struct s3_call *call)
 
 void s3_call_cancel(struct s3_call *call)
 {
+	if (call->sizer) {
+		s3_size_cancel(call);
+		return;
+	}
 	if (!list_empty(&call->keys.link))
 		ufs_expiry_end_wait(call->s3->ufs.env.expiry);
 	s3_credentials_forget(&call->keys);

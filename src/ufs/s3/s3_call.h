@@ -23,6 +23,15 @@
 /* The requests that make an object visible. */
 enum s3_publisher { S3_BY_PUT, S3_BY_COPY, S3_BY_COMPLETION, S3_PUBLISHERS };
 
+/* How the server treats If-Match or If-None-Match on one kind of request.  What
+ * is learned only moves it down this list (s3_publish.c). */
+enum s3_condition_use : uint8_t {
+	S3_CONDITION_USABLE,
+	S3_CONDITION_REJECTED,  /* Lenient conditions omit the header. */
+	S3_CONDITION_UNKNOWN,   /* It is not implemented.  All omit it. */
+	S3_CONDITION_MISJUDGED, /* It fails although it holds.  All omit it. */
+};
+
 /* What calls to one bucket share. */
 struct s3 {
 	struct ufs ufs;
@@ -43,10 +52,11 @@ struct s3 {
 	/* It tells the length of ranges only, so whole objects are asked for by
 	 * a range too. */
 	bool in_ranges;
-	bool no_batches;                   /* It does not know DeleteObjects. */
-	bool no_conditions[S3_PUBLISHERS]; /* It refuses them as unknown. */
-	/* A request has succeeded only without If-None-Match, or If-Match. */
-	bool rejects_if_absent[S3_PUBLISHERS], rejects_if_match[S3_PUBLISHERS];
+	bool no_batches; /* It does not know DeleteObjects. */
+	enum s3_condition_use if_none_match[S3_PUBLISHERS];
+	enum s3_condition_use if_match[S3_PUBLISHERS];
+	bool warned_of_conditions;
+	bool has_versions; /* A response had a version ID. */
 	/* It refuses versionId, so reads first ask for the current object. */
 	bool no_version_reads;
 	bool bare_etags;     /* If-Match of a write must have no quotes. */
@@ -57,7 +67,11 @@ struct s3 {
 
 	bool safe_etags;       /* as the host or the dialect shows */
 	bool verifies_crc;     /* of a PUT, as the host shows (s3_crc.c) */
+	bool exact_conditions; /* as in struct s3_dialect */
 	bool keeps_empty_dirs; /* as in struct ufs_write_ops */
+
+	/* s3_confirm.c's: hashes of completions that did not show */
+	uint64_t unseen[128];
 
 	/* s3_copy.c's */
 	unsigned wide_copies; /* running copies that share their width */
@@ -107,6 +121,7 @@ struct s3_call {
 
 	/* private */
 	struct s3 *s3;
+	struct s3_sizer *sizer;   /* while a HEAD waits for s3_size.h */
 	struct s3_keys_wait keys; /* linked while the call waits for keys */
 	unsigned keys_number;     /* of those that signed the last attempt */
 	unsigned renewals;        /* of keys, for this call */

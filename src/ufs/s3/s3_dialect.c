@@ -62,6 +62,7 @@ static const struct s3_dialect dialects[] = {
 		.no_checksum_mode = true,
 		.decompresses = true,
 		.copies_whole = true,
+		.exact_conditions = true,
 	},
 	{ .name = "minio", .example = "s3.endpoint=http://HOST:9000" },
 	{ .name = "rgw",

@@ -38,6 +38,7 @@ struct s3_dialect {
 	bool copies_whole;
 	bool no_part_conditions; /* UploadPartCopy takes no source condition. */
 	bool safe_etags;         /* Each new content gets a new ETag. */
+	bool exact_conditions;   /* Each 412 is true. */
 	bool equal_parts; /* All parts but the last must have the same size. */
 };
 

@@ -279,7 +279,7 @@ static void step_start(struct http_step *http)
 				    s->directory ? "/" : "");
 	s3_call_init(call, s3);
 	call->http.head = strcmp(http->method, "HEAD") == 0;
-	call->http.unsized = true;
+	call->http.unsized = !call->http.head || s->needs_no_size;
 	call->http.max_attempts = UFS_ATTEMPTS_USUAL;
 	call->http.hedges_upload = step_hedge_condition(http);
 	call->key = s->key;
@@ -333,6 +333,7 @@ static void write_close(struct http_write *http)
 	}
 	free(x->kept);
 	text_close(&x->tags);
+	text_close(&x->doubt.cursor);
 }
 
 struct s3_write *s3_write_new(struct ufs *u, struct ufs_write *w,

@@ -13,15 +13,34 @@
 
 enum { S3_CRC_TEXT = 9 }; /* a CRC32C in base64, with a NUL */
 
+/* What a write suspects of its condition's header; private to s3_publish.c. */
+struct s3_doubt {
+	enum ufs_condition_kind header; /* that the other fields describe */
+	/* If the request is repeated without the header: what its success
+	 * proves. */
+	enum s3_condition_use use;
+	bool was_rejected; /* The header may have failed the last attempt. */
+	bool was_checked;  /* A HEAD has preceded this attempt. */
+	/* The 412s after such a HEAD: for a quoted ETag, and all others. */
+	unsigned quoted_412s, bare_412s;
+	int code;           /* of the last one, during the listing */
+	struct text cursor; /* of that listing */
+};
+
+/* Private to s3_confirm.c. */
+struct s3_confirmation {
+	bool only_dates; /* The HEAD may fail. */
+	unsigned asked;  /* HEADs that have shown the old state */
+	struct timer timer;
+};
+
 struct s3_write {
 	struct http_write http;
 	struct s3 *s3;
 	const char *target; /* the path of the object being created */
 	enum s3_publisher publisher;
-	/* While the request is repeated without its condition: the flag in
-	 * struct s3 that its success sets.  Otherwise NULL. */
-	bool *suspect;
-	bool was_rejected; /* The header may have failed the last attempt. */
+	struct s3_doubt doubt;
+	struct s3_confirmation confirmation;
 
 	/* for a multipart upload */
 	char *upload_id; /* URL-encoded */
@@ -72,8 +91,9 @@ struct s3_step {
 	void (*on_field)(struct s3_call *call, const char *name,
 			 const char *value);
 	char tag[HTTP_TAG_TEXT]; /* from the metadata in the response */
-	bool accepts_crc;  /* The response names CRC32C as the algorithm. */
-	size_t max_answer; /* in bytes; 0: the usual limit */
+	bool accepts_crc;   /* The response names CRC32C as the algorithm. */
+	bool needs_no_size; /* A HEAD may lack the length (s3_size.h). */
+	size_t max_answer;  /* in bytes; 0: the usual limit */
 	enum {
 		S3_DIGEST_MD5,
 		S3_DIGEST_CRC,
@@ -101,6 +121,15 @@ static inline struct s3_step *s3_step_of(struct http_step *s)
 static inline bool s3_write_is_tagged(const struct s3_write *x)
 {
 	return x->tagged || http_write_is_tagged(&x->http);
+}
+
+/* Whether the request that publishes the object counts as conditional. */
+static inline bool s3_write_is_conditional(const struct s3_write *x)
+{
+	const struct ufs_condition *c = &x->http.w->condition;
+
+	return c->kind != UFS_ALWAYS &&
+	       !(c->lenient && x->http.publish.omitted);
 }
 
 /* Allocates a write.  A step of it whose path is NULL addresses the bucket. */
@@ -144,6 +173,15 @@ void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual);
 void s3_upload(struct s3_write *x);
 /* Restores the upload from w->receipt, or returns false if that is invalid. */
 bool s3_read_receipt(struct s3_write *x);
+
+/* s3_confirm.c */
+
+/* These complete the write.  The first follows a successful completion, which
+ * has set the write's version.  The second follows one of unknown result. */
+void s3_confirm_completion(struct http_step *completion);
+void s3_confirm_unknown(struct s3_write *x);
+/* Returns the error of a multipart upload that must begin again. */
+int s3_upload_overtaken(struct ufs_write *w);
 
 /* s3_copy.c */
 
@@ -192,6 +230,9 @@ void s3_recognize(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
  * condition. */
 void s3_step_publishes(struct http_step *s);
 void s3_publish_sent(struct http_step *s, int code);
+/* Records what a successful request shows about conditions.  The function above
+ * includes this. */
+void s3_publish_learn(struct http_step *s);
 /* Whether the step may have failed only because of its condition's header: the
  * server rejects that, or the target of a lenient condition has vanished. */
 bool s3_condition_is_suspect(struct http_step *s, int code);

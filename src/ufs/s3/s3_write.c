@@ -16,15 +16,14 @@
  *
  * Amazon may let a write or delete overtake an open multipart upload of the
  * same key.  A conditional completion then fails for good, with status 409.  An
- * unconditional one succeeds and changes nothing, so a HEAD verifies it.  In
- * both cases the caller must begin the upload again.
+ * unconditional one succeeds and changes nothing, so a HEAD verifies it
+ * (s3_confirm.c).  In both cases the caller must begin the upload again.
  */
 #include "ufs/s3/s3_write.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,8 +31,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "base/server_time.h"
-#include "runtime/secrets/crypto.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 #include "ufs/ufs_driver.h"
@@ -45,7 +42,6 @@
 enum {
 	PART_BYTES = 8 << 20,
 	MAX_PARTS = 10000,
-	MD5_LEN = 16,
 	/* Joining parts takes a server far less time than copying them. */
 	JOIN_SPEEDUP = 16,
 };
@@ -259,116 +255,6 @@ static void upload_fall_back(struct s3_write *x)
 
 /* ---- multipart uploads ---- */
 
-/* Computes the ETag that Amazon and most other servers give an object made of
- * these parts. */
-static bool predict_etag(const struct s3_write *x, char etag[64])
-{
-	unsigned char *all = mem_array(x->n_etags, MD5_LEN),
-		      md5[EVP_MAX_MD_SIZE];
-	bool good = true;
-	size_t i, k;
-
-	for (i = 0; good && i < x->n_etags; i++)
-		for (k = 0; good && k < MD5_LEN; k++)
-			good = strlen(x->etags[i]) == 2 * MD5_LEN &&
-			       sscanf(x->etags[i] + 2 * k, "%2hhx",
-				      &all[i * MD5_LEN + k]) == 1;
-	good = good && EVP_Digest(all, x->n_etags * MD5_LEN, md5, NULL,
-				  crypto_checksum_md5(), NULL);
-	free(all);
-	for (k = 0; good && k < MD5_LEN; k++)
-		snprintf(etag + 2 * k, 3, "%02x", md5[k]);
-	snprintf(etag + 2 * MD5_LEN, 64 - 2 * MD5_LEN, "-%zu", x->n_etags);
-	return good;
-}
-
-/* Whether the HEAD `s` has found the object that this upload created.  If so,
- * takes its version. */
-static bool upload_is_stored(struct s3_write *x, const struct s3_step *s)
-{
-	const struct http_answer *a = &s->call.http.req.answer;
-	struct ufs_write *w = x->http.w;
-	const struct ufs_version reported = w->version;
-	char etag[64], tag[HTTP_TAG_TEXT];
-
-	if (a->length != (int64_t)x->http.parts.size ||
-	    s3_take_version(x, a->etag))
-		return false;
-	http_publish_tag(w, tag);
-	return ufs_version_equal(&w->version, &reported) ||
-	       (s3_write_is_tagged(x) && strcmp(s->tag, tag) == 0) ||
-	       (predict_etag(x, etag) && w->version.len == strlen(etag) &&
-		strncasecmp(w->version.bytes, etag, w->version.len) == 0);
-}
-
-static int upload_overtaken(struct ufs_write *w)
-{
-	return err_set(&w->err, w->receipt ? -ESTALE : -EAGAIN,
-		       "the object was written or deleted during its "
-		       "multipart upload, so the upload must begin again");
-}
-
-/* Follows a successful completion.  Credentials that may not read the object
- * have to trust that. */
-static void on_completion_verified(struct http_step *s, int code)
-{
-	struct s3_write *x = s3_write_of(s->write);
-	struct ufs_write *w = x->http.w;
-
-	if (code == -EACCES)
-		code = 0;
-	else if (code && code != -ENOENT)
-		w->unsure = true;
-	else if (code || !upload_is_stored(x, s3_step_of(s)))
-		code = upload_overtaken(w);
-	else
-		w->server_time = s3_call_time(&s3_step_of(s)->call);
-	if (code)
-		w->version.len = 0;
-	s3_cleanup_and_end(x, code);
-}
-
-/* An ordinary save needs its server time (base/server_time.h) at once.  Without
- * it, later jobs would miss a change that keeps the ETag. */
-static bool completion_needs_time(struct http_step *s)
-{
-	const struct ufs_write *w = s->write->w;
-
-	return w->condition.lenient && !s3_write_of(s->write)->source.len &&
-	       s3_call_time(&s3_step_of(s)->call) != SERVER_TIME_UNUSED;
-}
-
-/* The condition has proven the completion, so a failure costs only the time. */
-static void on_completion_dated(struct http_step *s, int code)
-{
-	const struct s3_call *head = &s3_step_of(s)->call;
-	struct ufs_write *w = s->write->w;
-	struct ufs_version found;
-
-	if (!code && !http_version(&found, head->http.req.answer.etag) &&
-	    ufs_version_equal(&found, &w->version))
-		w->server_time = s3_call_time(head);
-	http_publish_sent(s->write, 0, false);
-}
-
-/* Follows a completion whose result is unknown. */
-static void on_completion_checked(struct http_step *s, int code)
-{
-	struct s3_write *x = s3_write_of(s->write);
-	struct ufs_write *w = x->http.w;
-
-	if (!code && upload_is_stored(x, s3_step_of(s))) {
-		free(x->upload_id);
-		x->upload_id = NULL;
-	} else if (code != -ECANCELED) {
-		w->version.len = 0;
-		code = err_set(&w->err, -EIO,
-			       "the multipart upload no longer exists, and it "
-			       "did not create the object");
-	}
-	s3_cleanup_and_end(x, code);
-}
-
 /* Servers return different errors for an upload that is already complete. */
 static bool may_be_complete(struct http_step *s, int code)
 {
@@ -426,9 +312,7 @@ static void on_completed(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
 	const bool staged = x->http.w->receipt != NULL;
-	const struct ufs_condition *c = &x->http.w->condition;
-	const bool conditional = c->kind != UFS_ALWAYS &&
-				 !(c->lenient && x->http.publish.omitted);
+	const bool conditional = s3_write_is_conditional(x);
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
 	const bool rejects_crc = completion_rejects_crc(s, code);
 
@@ -450,21 +334,17 @@ static void on_completed(struct http_step *s, int code)
 		http_publish_sent(&x->http, -EIO, true);
 	} else if (code ? !staged && may_be_complete(s, code)
 			: !etag || !etag[0]) {
-		s3_head_target(x, on_completion_checked);
+		s3_confirm_unknown(x);
 	} else if (code) {
 		s3_publish_sent(s, code == ERR_CHANGED ? -EIO : code);
 	} else {
 		free(x->upload_id);
 		x->upload_id = NULL;
 		code = s3_take_version(x, etag);
-		if (x->suspect)
-			*x->suspect = true;
-		if (!code && conditional && completion_needs_time(s))
-			s3_head_target(x, on_completion_dated);
-		else if (code || conditional || x->streams)
+		if (code || x->streams)
 			s3_publish_sent(s, code);
 		else
-			s3_head_target(x, on_completion_verified);
+			s3_confirm_completion(s);
 	}
 	free(etag);
 }
@@ -509,7 +389,7 @@ static void on_upload_ended(struct http_write *http, int code)
 		return;
 	}
 	if (code == -ESTALE && !http->w->receipt)
-		code = upload_overtaken(http->w);
+		code = s3_upload_overtaken(http->w);
 	if (code ? http->w->receipt != NULL : http->w->unsure) {
 		free(x->upload_id);
 		x->upload_id = NULL;

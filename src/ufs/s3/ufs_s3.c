@@ -27,6 +27,7 @@
 #include "runtime/report/metrics.h"
 #include "ufs/http/keys.h"
 #include "ufs/s3/s3_attrs.h"
+#include "ufs/s3/s3_query.h"
 #include "ufs/s3/s3_step.h"
 #include "ufs/s3/s3_write.h"
 
@@ -134,6 +135,9 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	s3->packed = s3->config.dialect->decompresses || is_google(&s3->config);
 	s3->safe_etags = s3->config.dialect->safe_etags ||
 			 s3_config_is_amazon(&s3->config);
+	s3->exact_conditions = s3->config.dialect->exact_conditions ||
+			       is_google(&s3->config) ||
+			       s3_config_is_amazon(&s3->config);
 	s3->verifies_crc = s3_config_is_amazon(&s3->config);
 	s3->plain = s3->config.dialect->no_checksum_mode;
 	list_init(&s3->idle_ops);
@@ -290,15 +294,6 @@ static const struct keys_listing *take_listing(struct op *op)
 	return NULL;
 }
 
-static void add_param(struct text *t, const char *name, const char *value,
-		      size_t len)
-{
-	text_add(t, t->len ? "&" : "");
-	text_add(t, name);
-	text_addn(t, "=", 1);
-	text_encode(t, value, len, false);
-}
-
 static void start_bucket_get(struct op *op, const char *query,
 			     void (*done)(struct s3_call *call, int rv))
 {
@@ -313,35 +308,18 @@ static void start_bucket_get(struct op *op, const char *query,
 }
 
 /* Lists what has op->key in front, from `p` on (NULL: the beginning), up to the
- * next slash unless `deep`.  Parameters are in the order of their names. */
+ * next slash unless `deep`. */
 static void start_list(struct op *op, unsigned max_keys, bool deep,
 		       const struct keys_cursor *p,
 		       void (*done)(struct s3_call *call, int rv))
 {
-	struct text *q = &op->query;
-	const struct s3_config *c = &op->call.s3->config;
-	const bool goes_on = p && p->len;
-	const char *after = p && !goes_on ? op->req->after : NULL;
-	const bool first_version = goes_on || after ? p->by_marker : c->list_v1;
-
-	text_clear(q);
-	if (goes_on && !first_version)
-		add_param(q, "continuation-token", p->at, p->len);
-	if (!deep)
-		add_param(q, "delimiter", "/", 1);
-	if (!c->dialect->list_unencoded)
-		add_param(q, "encoding-type", "url", 3);
-	if (!first_version)
-		add_param(q, "list-type", "2", 1);
-	else if (goes_on)
-		add_param(q, "marker", p->at, p->len);
-	else if (after)
-		add_param(q, "marker", after, strlen(after));
-	text_addf(q, "%smax-keys=%u", q->len ? "&" : "", max_keys);
-	add_param(q, "prefix", op->key.at, op->key.len);
-	if (after && !first_version)
-		add_param(q, "start-after", after, strlen(after));
-	start_bucket_get(op, q->at, done);
+	s3_query_page(&op->query, &op->call.s3->config,
+		      &(struct s3_page){ .prefix = op->key.at,
+					 .max_keys = max_keys,
+					 .deep = deep,
+					 .cursor = p,
+					 .after = op->req->after });
+	start_bucket_get(op, op->query.at, done);
 }
 
 /* SeaweedFS has real directories, and behind a proxy its listings look like any
@@ -437,8 +415,8 @@ static void on_versions_listed(struct s3_call *call, int rv)
 static void add_marker(struct text *query, const char *name, char *encoded)
 {
 	if (encoded && encoded[0])
-		add_param(query, name, encoded,
-			  text_decode(encoded, strlen(encoded), false));
+		s3_query_add(query, name, encoded,
+			     text_decode(encoded, strlen(encoded), false));
 }
 
 static void list_versions(struct op *op, const struct keys_cursor *p)
@@ -450,11 +428,11 @@ static void list_versions(struct op *op, const struct keys_cursor *p)
 	text_clear(q);
 	text_addf(q, "versions=&max-keys=%u", page_size(op->req));
 	if (!op->call.s3->config.dialect->list_unencoded)
-		add_param(q, "encoding-type", "url", 3);
-	add_param(q, "prefix", op->key.at, op->key.len);
+		s3_query_add(q, "encoding-type", "url", 3);
+	s3_query_add(q, "prefix", op->key.at, op->key.len);
 	if (p && !p->len && op->req->after)
-		add_param(q, "key-marker", op->req->after,
-			  strlen(op->req->after));
+		s3_query_add(q, "key-marker", op->req->after,
+			     strlen(op->req->after));
 	add_marker(q, "key-marker", key);
 	add_marker(q, "version-id-marker", id);
 	free(key);
@@ -694,20 +672,18 @@ static void on_peeked(struct s3_call *call, int rv)
 	answer_object(op, rv);
 }
 
-/* A 400 that is not about the bucket's region, or an answer without a length.
- */
+/* A 400 that is not about the bucket's region. */
 static bool is_unexplained(const struct s3_call *call)
 {
 	const struct http_answer *a = &call->http.req.answer;
 
-	return (a->status == 200 && a->length < 0) ||
-	       (a->status == 400 && (!call->answer.bucket_region[0] ||
-				     strcmp(call->answer.bucket_region,
-					    call->s3->config.region) == 0));
+	return a->status == 400 && (!call->answer.bucket_region[0] ||
+				    strcmp(call->answer.bucket_region,
+					   call->s3->config.region) == 0);
 }
 
 /* What a HEAD does not tell a GET does: the reason of a 400, such as keys that
- * have expired, or how long it is. */
+ * have expired. */
 static void peek(struct op *op)
 {
 	op->call.http.head = false;
