@@ -16,7 +16,7 @@ static inline void ufs_write_begin(struct ufs_write *w, ufs_written_fn done,
 	w->state = state;
 	w->version.len = w->was.len = 0;
 	w->server_time = 0;
-	w->has_attrs = w->unsure = w->target_missing = false;
+	w->has_attrs = w->unsure = w->target_missing = w->is_copied = false;
 	w->err.code = 0;
 	w->err.msg[0] = '\0';
 }

@@ -116,6 +116,9 @@ struct ufs_write {
 	const char *to;           /* rename, copy */
 	const char *const *paths; /* remove: 1,000 at most */
 	size_t n_paths;
+	/* Optional, for a removal of files: the version that each of `paths`
+	 * should still have, or an empty one. */
+	const struct ufs_version *versions;
 	/* The existing or desired mode, owner, time, size and link target.  A
 	 * copy also needs the version of the source. */
 	struct ufs_stat stat;
@@ -192,6 +195,9 @@ struct ufs_write {
 	uint32_t server_time; /* of the new object, or 0 */
 	/* With ERR_CONFLICT: the target does not exist. */
 	bool target_missing;
+	/* With ERR_CHANGED: the copy is complete and has `version`, but the
+	 * server does not show which version of the source it has read. */
+	bool is_copied;
 	/* Set by a successful stage.  The caller frees it. */
 	char *new_receipt;
 	/* Set by read_acl.  The caller frees it. */
@@ -229,6 +235,13 @@ static inline bool ufs_condition_is_waived(const struct ufs_condition *c)
 static inline bool ufs_condition_is_strict(const struct ufs_condition *c)
 {
 	return !c->lenient && c->kind != UFS_ALWAYS;
+}
+
+/* Returns the condition for the removal of paths[i], or NULL. */
+static inline const struct ufs_version *ufs_removal_version(
+	const struct ufs_write *w, size_t i)
+{
+	return w->versions && w->versions[i].len ? &w->versions[i] : NULL;
 }
 
 /* Whether an object store keeps the tag in the new object's metadata. */
@@ -303,7 +316,11 @@ struct ufs_write_ops {
 	ufs_write_fn copy;
 	/* Removes files and links, or directories (or their markers) if
 	 * stat.mode is a directory.  A missing path is not an error, and
-	 * neither is a directory that remains because it is not empty. */
+	 * neither is a directory that remains because it is not empty.
+	 *
+	 * A storage may ignore `versions`.  ERR_CONFLICT means that it has
+	 * rejected a request with one, rightly or not.  Any of the paths may
+	 * then remain. */
 	ufs_write_fn remove;
 	/* Returns whether a directory may stay in its parent after its last key
 	 * is gone, until it is removed like a marker.  Valid after a listing.

@@ -68,6 +68,7 @@ libworker_a_SOURCES += %D%/load/preload_room.c %D%/load/preload_room.h
 libworker_a_SOURCES += %D%/load/throttle.c %D%/load/throttle.h
 libworker_a_SOURCES += %D%/names/name_pages.c %D%/names/name_pages.h
 libworker_a_SOURCES += %D%/persist/conflict.c
+libworker_a_SOURCES += %D%/persist/draft_pull.c
 libworker_a_SOURCES += %D%/persist/execution.h
 libworker_a_SOURCES += %D%/persist/executor.c %D%/persist/executor.h
 libworker_a_SOURCES += %D%/persist/flush.c %D%/persist/flush.h

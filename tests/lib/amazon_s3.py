@@ -14,7 +14,7 @@ which Amazon's documentation allows.  Ceph and MinIO are more lenient.
 * Parts must be listed in order with their ETags, and have 5 MiB but the last.
 * ETags are no MD5 sums, as under SSE-KMS, and a copy gets a new one.
 * Times are whole seconds.  A multipart object has the time of its initiation.
-* DeleteObjects is not atomic: it deletes the last key first.
+* DeleteObjects is not atomic: it deletes the last key first.  It checks ETags.
 
 With `fault_rate`, that share of the writes also meets one of FAULTS, and a
 listing may end its page early.  It has one bucket, and checks no signature.
@@ -358,13 +358,25 @@ class AmazonS3:
         self.delete(q.key)
         return Reply(204)
 
+    def batch_refusal(self, key, etag):
+        if key not in self.objects:
+            return "NoSuchKey"
+        if not etag_matches(etag, self.objects[key]):
+            return "PreconditionFailed"
+        return None
+
     def serve_delete_many(self, q):
         keys, quiet, results = q.texts("Key"), q.texts("Quiet") == ["true"], []
         if not 0 < len(keys) <= 1000:
             raise S3Error(400, "MalformedXML")
+        etags = {o.findtext("{*}Key"): o.findtext("{*}ETag") for o in
+                 ElementTree.fromstring(q.body).findall("{*}Object")}
         for key in reversed(keys):
             if self.is_unlucky():
                 results.append(xml("Error", Key=key, Code="InternalError"))
+                continue
+            if etags[key] and (code := self.batch_refusal(key, etags[key])):
+                results.append(xml("Error", Key=key, Code=code))
                 continue
             self.delete(key)
             if not quiet:

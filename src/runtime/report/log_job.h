@@ -15,6 +15,8 @@
 #define LOG_JOB_NOTICE_LINK  "link"
 /* The key `path` has the conflict name of a file. */
 #define LOG_JOB_NOTICE_CONFLICT "conflict"
+/* The line's warning is shown even if the job has ended. */
+#define LOG_JOB_NOTICE_OUTCOME "outcome"
 
 /* Warnings that several events share. */
 #define LOG_JOB_NOT_STORED   "a write has not reached the storage"
@@ -30,6 +32,11 @@
 #define log_job_warn(warning, event, ...)                                    \
 	log_write_with(LOG_LEVEL_WARN, LOG_MODULE, LOG_JOB_WARNING, warning, \
 		       event, __VA_ARGS__)
+/* For a lasting result, which the end of a job reports in no other way. */
+#define log_job_outcome(warning, event, ...)                   \
+	log_job_warn(warning, event,                           \
+		     LOG_JOB_NOTICE "=" LOG_JOB_NOTICE_OUTCOME \
+				    " " __VA_ARGS__)
 #define log_job_notice(level, notice, event, ...)                        \
 	log_write_with(level, LOG_MODULE, LOG_JOB_NOTICE, notice, event, \
 		       __VA_ARGS__)

@@ -560,12 +560,23 @@ static void on_removed(struct http_step *s, int code)
 				      : code_of_put(code));
 }
 
+static void on_file_removed(struct http_step *s, int code)
+{
+	if (code != -ENOTEMPTY && http_removal_version(s->part))
+		code = http_removal_code(status_of(s, code), code);
+	on_removed(s, code);
+}
+
 static void send_delete(struct ufs_part *part, const char *path, bool slash,
 			http_step_fn then)
 {
+	const struct ufs_version *version = http_removal_version(part);
 	struct azure_step *s = http_step_for(part, "DELETE", path);
 
 	s->slash = slash;
+	if (version)
+		http_step_add(&s->http, "If-Match", "\"%.*s\"",
+			      (int)version->len, version->bytes);
 	http_step_publishes(&s->http);
 	http_step_start(&s->http, then);
 }
@@ -610,7 +621,7 @@ static void remove_one(struct ufs_part *part)
 		http_step_start(http_step_for(part, "HEAD", path),
 				on_marker_seen);
 	else
-		send_delete(part, path, false, on_removed);
+		send_delete(part, path, false, on_file_removed);
 }
 
 static void azure_remove(struct ufs *u, struct ufs_write *w,

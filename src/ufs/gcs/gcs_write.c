@@ -698,6 +698,9 @@ static void gcs_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 static void on_removed(struct http_step *s, int code)
 {
+	if (http_removal_version(s->part))
+		code = http_removal_code(
+			gcs_step_of(s)->op.http.call.req.answer.status, code);
 	http_step_end_part(s, code == -ENOENT ? 0 : code);
 }
 
@@ -742,6 +745,7 @@ static void remove_one(struct ufs_part *part)
 	struct gcs_write *x =
 		container_of(part->parts, struct gcs_write, http.parts);
 	const char *path = x->http.w->paths[part->index];
+	const struct ufs_version *version = http_removal_version(part);
 	struct http_step *s;
 
 	if (check_path(&x->gcs->ufs, path, NULL)) {
@@ -753,6 +757,10 @@ static void remove_one(struct ufs_part *part)
 	add_object(s, path);
 	text_add(&s->query,
 		 S_ISDIR(x->http.w->stat.mode) ? "%2F?alt=json" : "?alt=json");
+	if (version) {
+		text_add(&s->query, "&ifGenerationMatch=");
+		text_encode(&s->query, version->bytes, version->len, false);
+	}
 	http_step_publishes(s);
 	http_step_start(s, S_ISDIR(x->http.w->stat.mode) ? on_directory_removed
 							 : on_removed);

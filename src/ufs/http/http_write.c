@@ -132,6 +132,20 @@ void http_write_each_path(struct http_write *x,
 	ufs_parts_start(&x->parts);
 }
 
+const struct ufs_version *http_removal_version(const struct ufs_part *part)
+{
+	return ufs_removal_version(part->parts->w, part->index);
+}
+
+/* A server may not know the header, or may demand the right to read for it. */
+int http_removal_code(int status, int code)
+{
+	return code && code != -ECANCELED && status >= 400 && status != 404 &&
+			       !http_status_is_transient(status)
+		       ? ERR_CONFLICT
+		       : code;
+}
+
 static void on_part_skipped(struct task *t)
 {
 	ufs_part_done(container_of(t, struct ufs_part, task), 0);

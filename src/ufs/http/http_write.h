@@ -129,6 +129,12 @@ void http_write_end_part(struct ufs_part *part, int code);
 /* An `ended` callback for ufs_parts that completes the write. */
 void http_write_on_parts_ended(struct ufs_parts *parts, int code);
 
+/* Returns the condition for the removal of the part's path, or NULL. */
+const struct ufs_version *http_removal_version(const struct ufs_part *part);
+/* For a delete with a condition: returns ERR_CONFLICT if that may be why the
+ * request has failed with this status, and otherwise `code`. */
+int http_removal_code(int status, int code);
+
 /* Returns -EILSEQ if `key` is not UTF-8, or -ENAMETOOLONG, with a message. */
 int http_check_key(const char *key, size_t max_bytes,
 		   struct err *err) MUST_CHECK;

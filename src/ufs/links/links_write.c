@@ -49,8 +49,9 @@ struct link_write {
 
 	char *from, *to; /* link objects */
 	bool replaces_file;
-	link_step_fn dropped; /* follows drop_links() */
-	const char **doomed;  /* the objects that it removes */
+	link_step_fn dropped;         /* follows drop_links() */
+	const char **doomed;          /* the objects that it removes */
+	struct ufs_version *versions; /* in which they were read */
 
 	/* remove: the link objects of w->paths, sorted; `next` is unlisted */
 	char **objects, *stem;
@@ -89,6 +90,7 @@ static void write_end(struct link_write *x, int code)
 	free(x->listed);
 	free(x->stem);
 	free(x->doomed);
+	free(x->versions);
 	free(x->from);
 	free(x->to);
 	link_batch_close(&x->batch);
@@ -165,9 +167,11 @@ static void send_step(struct link_write *x, ufs_write_fn fn, link_step_fn then)
 }
 
 static void send_removal(struct link_write *x, const char *const *paths,
-			 size_t n, link_step_fn then)
+			 const struct ufs_version *versions, size_t n,
+			 link_step_fn then)
 {
 	x->step = (struct ufs_write){ .paths = paths,
+				      .versions = versions,
 				      .n_paths = n,
 				      .stat.mode = S_IFREG };
 	send_step(x, inner_ops(x)->remove, then);
@@ -227,13 +231,17 @@ static void on_links_sought(struct link_write *x, int code)
 	size_t n = 0;
 
 	x->doomed = mem_resize(x->doomed, b->n + 1, sizeof(*x->doomed));
+	x->versions = mem_resize(x->versions, b->n + 1, sizeof(*x->versions));
 	for (size_t i = 0; !code && i < b->n; i++)
 		if (b->items[i].state == LINK_FOUND &&
 		    (x->action != inner_ops(x)->remove ||
-		     !link_must_stay(x, &b->items[i])))
+		     !link_must_stay(x, &b->items[i]))) {
+			x->versions[n] = b->items[i].stat.version;
 			x->doomed[n++] = b->items[i].object;
-	if (n)
-		send_removal(x, x->doomed, n, x->dropped);
+		}
+	if (n) /* Only a caller with conditions expects ERR_CONFLICT. */
+		send_removal(x, x->doomed, x->w->versions ? x->versions : NULL,
+			     n, x->dropped);
 	else
 		x->dropped(x, code);
 }
@@ -351,7 +359,7 @@ static void on_link_written(struct link_write *x, int code)
 	x->w->version = x->step.version;
 	x->w->was = x->step.was;
 	if (!code && x->replaces_file)
-		send_removal(x, &x->name, 1, write_end);
+		send_removal(x, &x->name, NULL, 1, write_end);
 	else /* The caller copies a link that HDFS itself has. */
 		write_end(x,
 			  code == -ENOENT && x->action == inner_ops(x)->rename
@@ -522,7 +530,7 @@ static void links_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (S_ISLNK(w->stat.mode)) {
 		x->action = inner_ops(x)->put;
 		link_write(x, NULL);
-	} else if ((w->marker || !w->vacant) && !inner_ops(x)->rename &&
+	} else if (!w->vacant && !inner_ops(x)->rename &&
 		   !inner_ops(x)->check_path(x->inner, w->path, NULL)) {
 		x->query = (struct ufs_req){ .path = w->path, .limit = 1 };
 		send_query(x, x->inner->ops->list, on_directory_listed);

@@ -134,6 +134,7 @@ static void on_refusal_checked(struct http_step *s, int code)
 
 static void on_source_checked(struct http_step *s, int code)
 {
+	s->write->w->is_copied = true;
 	s3_cleanup_and_end(s3_write_of(s->write),
 			   s3_copy_check_source(s, code));
 }

@@ -28,6 +28,8 @@ struct open_mount {
 	/* as in struct mount_info */
 	bool no_preload;
 	uint32_t background_requests;
+	/* Right conditions of deletes that it has rejected in a row. */
+	unsigned wrong_rejections;
 	bool local;            /* Its files are read by system calls. */
 	bool warned_unchecked; /* see execution_warn_unchecked() */
 	bool gone; /* unmounted, or replaced by a newer one with the same id */

@@ -43,7 +43,8 @@ struct execution {
 	_Atomic uint64_t lease_until_us;
 	/* The reason for cancellation, if its code is not 0. */
 	struct err cancelled;
-	struct list ops; /* storage requests in flight */
+	struct err unread; /* why the draft could not be read */
+	struct list ops;   /* storage requests in flight */
 
 	/* The `moved` call in flight, or NULL. */
 	struct cluster_call *reporting;
@@ -107,6 +108,8 @@ void storage_call_query(struct storage_call *op,
  * that it has replaced. */
 void storage_call_take_answer(struct storage_call *op);
 
+/* The `pull` for the put of a storage_call.  It reads the request's draft. */
+void execution_pull_draft(struct ufs_write *write, struct ufs_pull *pull);
 /* For the put of a storage_call.  It admits extra parts while the window for
  * uploads and the memory have room. */
 extern const struct ufs_part_gate execution_part_gate;
@@ -121,9 +124,19 @@ void execute_rename_copy(struct storage_call *parent, storage_call_fn done);
 /* Replaces storage_call_write() for a prepared `copy`.  If the server cannot
  * make it, this worker reads and uploads the object. */
 void execute_copy(struct storage_call *parent, storage_call_fn done);
+/* Whether that copy has arrived, but its source has changed meanwhile.  The
+ * source then stays, and it is unknown which version was copied. */
+static inline bool copy_is_outdated(const struct storage_call *op, int code)
+{
+	return code == ERR_CHANGED && op->write.is_copied;
+}
 /* Starts the waiting copies that may run now, and ends the cancelled ones. */
 void rename_copy_admit(struct executor *executor);
 
+/* Whether `source` has the version that the leader knows.  If not, an earlier
+ * attempt may have copied another one. */
+bool own_copy_knows_source(const struct execution *exec,
+			   const struct ufs_stat *source);
 /* Returns the tag for the move's copy of `source`. */
 uint64_t own_copy_tag(const struct execution *exec,
 		      const struct ufs_stat *source);
@@ -164,6 +177,21 @@ struct target {
  * finds any error in parent->err. */
 void targets_check(struct storage_call *parent, struct target *targets,
 		   size_t n, storage_call_fn done);
+
+/* Deletes the checked targets that are not TARGET_FOREIGN.  One that changes
+ * meanwhile may get that state.  `done` finds any error in parent->err. */
+void targets_remove(struct storage_call *parent, struct target *targets,
+		    size_t n, storage_call_fn done);
+/* Checks the targets first. */
+void targets_check_and_remove(struct storage_call *parent,
+			      struct target *targets, size_t n,
+			      storage_call_fn done);
+/* Deletes the source of the operation's move, unless it has changed since it
+ * was `copied`.  That must stay valid until `done`. */
+void source_remove(struct storage_call *parent, const struct ufs_stat *copied,
+		   storage_call_fn done);
+/* Warns that a move has left this source, which another writer has changed. */
+void source_warn_of_change(const struct execution *exec, const char *path);
 
 /* Compares the operation's target `theirs` with the move's `source`, or with
  * the put's data if that is NULL.  They must have the same size.  `done` gets 0

@@ -95,7 +95,7 @@ static void op_count_deleted(const struct storage_call *op)
 	size_t n = 0;
 
 	if ((kind != PERSIST_OP_DELETE && kind != PERSIST_OP_DELETE_TREE) ||
-	    S_ISDIR(op->write.stat.mode))
+	    S_ISDIR(op->write.stat.mode) || op->exec->req->to.len)
 		return;
 	for (size_t i = 0; i < op->write.n_paths; i++)
 		n += !ufs_is_spill(op->write.paths[i]);

@@ -8,7 +8,7 @@
  * it does not name.
  *
  * In a storage without rename, a move stats the file, copies exactly the
- * version that the stat returned, and then deletes the file.  That version is
+ * version that the stat returned, and then deletes that version.  It is
  * reported as `was`, from which the leader learns whether the copy has our
  * bytes or another writer's.  A retry that finds no source seeks its own copy
  * (own_copy.c).  So a move that reports no version has found neither.
@@ -31,7 +31,6 @@
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
-#include "worker/write/drafts.h"
 
 /* The purpose of the request in flight.  An operation can end in any state. */
 enum operation_state {
@@ -69,11 +68,8 @@ struct operation {
 	struct storage_call op;
 	enum operation_state state;
 	char *target;
-	char *edited; /* the object that a put has changed, or NULL */
-	char **paths; /* the paths being deleted */
-	size_t n_paths;
+	char *edited;           /* the object that a put has changed, or NULL */
 	struct ufs_stat source; /* the source of a move, as stat returned it */
-	struct err unread;      /* why the draft could not be read */
 	/* The version in which a retried attribute change found its mode. */
 	struct ufs_version with_mode;
 	struct target in_the_way; /* after an implied condition has failed */
@@ -91,9 +87,6 @@ static const struct ufs_write_ops *write_ops(const struct storage_call *op)
 
 static void operation_free(struct operation *s)
 {
-	while (s->n_paths)
-		free(s->paths[--s->n_paths]);
-	free(s->paths);
 	free(s->target);
 	free(s->edited);
 	ufs_req_close(&s->op.query);
@@ -137,8 +130,6 @@ static void check_target(struct storage_call *op, storage_call_fn done)
 
 static void operation_end(struct storage_call *op, int code)
 {
-	struct operation *s = operation_of(op);
-
 	if (code == ERR_CONFLICT && op->exec->guarded) {
 		code = execution_refuse_loss(
 			op->exec, execution_target(op->exec), &op->write.err);
@@ -152,8 +143,9 @@ static void operation_end(struct storage_call *op, int code)
 				    on_conflicting);
 		return;
 	}
-	staging_end(op->exec, code, s->unread.code ? &s->unread : op->err);
-	operation_free(s);
+	staging_end(op->exec, code,
+		    op->exec->unread.code ? &op->exec->unread : op->err);
+	operation_free(operation_of(op));
 }
 
 /* Resets the write request to the operation's paths and attributes. */
@@ -199,50 +191,62 @@ static void take_answer(struct storage_call *op)
 
 /* ---- deleting ---- */
 
-/* If a batch fails, the leader retries each path separately. */
 static void on_removed(struct storage_call *op, int code)
 {
-	const bool absent = mount_path_is_missing(code) || code == -EISDIR;
-
-	/* The file has arrived, and a retention period keeps its hidden copy.
-	 */
+	/* The file has arrived, and a retention period keeps its spill. */
 	if (code == ERR_REFUSED && op->exec->version.len &&
 	    ufs_is_spill(op->exec->path))
 		code = 0;
-	operation_end(op, absent && op->write.n_paths == 1 ? 0 : code);
+	operation_end(
+		op, mount_path_is_missing(code) || code == -EISDIR ? 0 : code);
 }
 
-static void remove_paths(struct storage_call *op, uint32_t type)
+/* Removes the operation's path without a condition. */
+static void remove_path(struct storage_call *op, uint32_t type)
 {
-	const schema_bytes_array *others = &op->exec->req->others;
-	struct operation *s = operation_of(op);
-	size_t i;
-
-	s->paths = mem_array(others->n + 1, sizeof(*s->paths));
-	s->paths[s->n_paths++] = mem_str(op->exec->path);
-	for (i = 0; i < others->n; i++)
-		s->paths[s->n_paths++] =
-			mem_strn(others->at[i].ptr, others->at[i].len);
 	operation_prepare(op);
-	op->write.paths = (const char *const *)s->paths;
-	op->write.n_paths = s->n_paths;
+	op->write.paths = (const char *const *)&op->exec->path;
+	op->write.n_paths = 1;
 	op->write.stat.mode = type;
 	operation_write(op, OPERATION_REMOVING, write_ops(op)->remove,
 			on_removed);
 }
 
-/* Giving up a delete makes the leader list the directory again. */
+/* Giving up a delete makes the leader list the directory again.  For a put, the
+ * other writer's file is a conflict. */
+static void on_target_removed(struct storage_call *op, int code)
+{
+	const struct target *t = &operation_of(op)->in_the_way;
+	const bool stays = !code && t->state == TARGET_FOREIGN;
+
+	if (stays && op->exec->req->kind == PERSIST_OP_PUT)
+		execution_set_conflict(op->exec, &t->found);
+	else if (stays)
+		op->exec->result = PERSIST_OP_ABANDONED;
+	operation_end(op, code);
+}
+
+static void remove_target(struct storage_call *op)
+{
+	operation_enter(op, OPERATION_REMOVING);
+	targets_remove(op, &operation_of(op)->in_the_way, 1, on_target_removed);
+}
+
 static void on_delete_target(struct storage_call *op, int code)
 {
+	struct target *t = &operation_of(op)->in_the_way;
+
 	if (code) {
 		operation_end(op, mount_path_is_missing(code) ? 0 : code);
-	} else if (ufs_version_equal(&op->query.stat.version,
-				     &op->exec->condition.version)) {
-		remove_paths(op, S_IFREG);
-	} else {
-		op->exec->result = PERSIST_OP_ABANDONED;
-		operation_end(op, 0);
+		return;
 	}
+	*t = (struct target){ .path = op->exec->path,
+			      .wanted = &op->exec->req->condition,
+			      .state = TARGET_SEEN,
+			      .found = op->query.stat };
+	if (!ufs_version_equal(&t->found.version, &op->exec->condition.version))
+		t->state = TARGET_FOREIGN;
+	remove_target(op);
 }
 
 static void on_guarded_delete(struct storage_call *op, int code)
@@ -253,45 +257,6 @@ static void on_guarded_delete(struct storage_call *op, int code)
 }
 
 /* ---- creating and uploading ---- */
-
-struct draft_pull {
-	struct draft_range_read read;
-	struct ufs_pull *pull;
-	struct operation *step;
-};
-
-static void on_pulled(struct draft_range_read *read, int code)
-{
-	struct draft_pull *p = container_of(read, struct draft_pull, read);
-	struct ufs_pull *pull = p->pull;
-
-	if (code)
-		err_set(&p->step->unread, code,
-			"cannot read the unpersisted data of %s: %s",
-			p->step->op.exec->path,
-			read->err.code ? read->err.msg : err_text(code));
-	pull->hole = read->hole;
-	free(p);
-	pull->done(pull, code);
-}
-
-static void pull_bytes(struct ufs_write *write, struct ufs_pull *pull)
-{
-	struct storage_call *op =
-		container_of(write, struct storage_call, write);
-	struct draft_pull *p = mem_alloc(sizeof(*p));
-
-	p->pull = pull;
-	p->step = operation_of(op);
-	p->read = (struct draft_range_read){
-		.from = op->exec->req->staged,
-		.offset = pull->offset,
-		.buf = pull->buf,
-		.len = pull->len,
-		.done = on_pulled,
-	};
-	drafts_read_for_upload(op->exec->executor->drafts, &p->read);
-}
 
 static void on_put(struct storage_call *op, int code)
 {
@@ -304,16 +269,10 @@ static void on_replaced_checked(struct storage_call *op, int code)
 {
 	const struct target *t = &operation_of(op)->in_the_way;
 
-	if (!code && t->state == TARGET_UNCHECKED)
-		execution_warn_unchecked(op->exec);
-	if (code || t->state == TARGET_MISSING || S_ISDIR(t->found.mode)) {
+	if (code || t->state == TARGET_MISSING || S_ISDIR(t->found.mode))
 		operation_end(op, code);
-	} else if (t->state == TARGET_FOREIGN) {
-		execution_set_conflict(op->exec, &t->found);
-		operation_end(op, 0);
-	} else {
-		remove_paths(op, S_IFREG);
-	}
+	else
+		remove_target(op);
 }
 
 /* If the storage cannot hold the entry and it is not a directory, deletes the
@@ -330,7 +289,7 @@ static void on_made(struct storage_call *op, int code)
 	else if (op->exec->condition.lenient)
 		check_target(op, on_replaced_checked);
 	else
-		remove_paths(op, S_IFREG);
+		remove_path(op, S_IFREG);
 }
 
 /* If the storage rejects staging, the ordinary put either works or reports the
@@ -340,7 +299,7 @@ static void on_staged(struct storage_call *op, int code)
 	if (!code)
 		op->exec->new_receipt =
 			staging_wrap_receipt(op->exec, op->write.new_receipt);
-	else if (!operation_of(op)->unread.code &&
+	else if (!op->exec->unread.code &&
 		 !persist_error_is_transient((uint32_t)err_errno(code)))
 		code = 0;
 	free(op->write.new_receipt);
@@ -366,7 +325,7 @@ static void put_entry(struct storage_call *op)
 
 	operation_prepare(op);
 	operation_enter(op, OPERATION_WRITING);
-	op->write.pull = pull_bytes;
+	op->write.pull = execution_pull_draft;
 	op->write.gate = &execution_part_gate;
 	op->write.original = operation_of(op)->edited;
 	op->write.edits =
@@ -423,20 +382,31 @@ static void continue_file_by_file(struct storage_call *op)
 
 static void on_copied(struct storage_call *op, int code)
 {
+	struct execution *exec = op->exec;
+	const struct ufs_stat *source = &operation_of(op)->source;
+
+	if (copy_is_outdated(op, code)) {
+		source_warn_of_change(exec, exec->path);
+		on_put(op, 0);
+		return;
+	}
 	if (code) {
 		operation_end(op, code);
 		return;
 	}
 	take_answer(op);
-	op->exec->was = operation_of(op)->source.version;
-	op->exec->server_time = operation_of(op)->source.server_time;
-	op->exec->copied = true;
-	if (op->exec->req->spared.n &&
-	    op->exec->req->spared.at[0].len == op->exec->req->path.len &&
-	    S_ISREG(operation_of(op)->source.mode))
+	exec->was = source->version;
+	exec->server_time = source->server_time;
+	exec->copied = true;
+	if (exec->req->spared.n && S_ISREG(source->mode) &&
+	    exec->req->spared.at[0].len == exec->req->path.len) {
 		operation_end(op, 0);
-	else
-		remove_paths(op, S_IFREG);
+	} else if (ufs_is_spill(exec->path)) {
+		remove_path(op, S_IFREG);
+	} else {
+		operation_enter(op, OPERATION_REMOVING);
+		source_remove(op, source, operation_end);
+	}
 }
 
 static void on_streamed(struct storage_call *op, int code)
@@ -616,8 +586,8 @@ static void on_source(struct storage_call *op, int code)
 				on_renamed);
 	} else if (is_dir) {
 		continue_file_by_file(op);
-	} else if (req->again && op->exec->condition.lenient &&
-		   own_copy_tag(op->exec, found) != req->tag) {
+	} else if (req->again && op->exec->condition.kind != UFS_ALWAYS &&
+		   !own_copy_knows_source(op->exec, found)) {
 		seek_own_copy(op, on_outdated_copy_sought);
 	} else {
 		copy_file(op);
@@ -818,8 +788,7 @@ static void operation_begin(struct storage_call *op)
 		else if (op->exec->condition.kind == UFS_IF_VERSION)
 			stat_target(op, OPERATION_INSPECTING, on_delete_target);
 		else
-			remove_paths(op,
-				     S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
+			remove_path(op, S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
 		break;
 	case PERSIST_OP_DELETE_TREE:
 		if (op->exec->guarded)
@@ -865,7 +834,7 @@ void execute_operation(struct execution *exec)
 	struct operation *s;
 
 	if (req->kind == PERSIST_OP_DELETE &&
-	    (exec->condition.lenient || req->other_conditions.n)) {
+	    (exec->condition.lenient || req->others.n)) {
 		execute_removal(exec);
 		return;
 	}

@@ -37,24 +37,25 @@ static bool known_version(const struct execution *exec, struct ufs_version *out)
 	return true;
 }
 
-static bool has_known_version(const struct execution *exec,
-			      const struct ufs_stat *file)
+bool own_copy_knows_source(const struct execution *exec,
+			   const struct ufs_stat *source)
 {
 	struct ufs_version known;
 
 	return known_version(exec, &known) &&
-	       ufs_version_equal(&known, &file->version);
+	       ufs_version_equal(&known, &source->version);
 }
 
+/* The attempt may have dropped its condition, to replace an outdated copy. */
 static bool tag_proves_source(const struct execution *exec)
 {
-	return !ufs_condition_is_strict(&exec->condition);
+	return !exec->req->condition.kind || exec->req->condition.implied;
 }
 
 uint64_t own_copy_tag(const struct execution *exec,
 		      const struct ufs_stat *source)
 {
-	return !tag_proves_source(exec) || has_known_version(exec, source)
+	return !tag_proves_source(exec) || own_copy_knows_source(exec, source)
 		       ? exec->req->tag
 		       : tag_of_copy(exec->req->tag, exec->path);
 }
@@ -126,7 +127,7 @@ static void on_target_seen(struct storage_call *op, int code)
 		return;
 	}
 	if (is_file && (own_copy_explains(exec, &found->version) ||
-			has_known_version(exec, found) ||
+			own_copy_knows_source(exec, found) ||
 			execution_is_own_file(exec, found, exec->req->length,
 					      exec->req->mtime_ns)))
 		exec->version = found->version;

@@ -412,12 +412,19 @@ static void copy_adapt_window(const struct tree_request *r)
 		       t->requests >= t->window.now);
 }
 
-/* A file that has changed since it was listed is found by the next pass. */
+/* A file that has changed before its copy is found by the next pass. */
 static void copy_end(struct storage_call *op, int code)
 {
 	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct found_entry *e = r->entry;
 
+	e->was = write_ops(r->tree)->rename ? op->write.was : e->stat.version;
+	if (copy_is_outdated(op, code)) {
+		source_warn_of_change(op->exec, e->from);
+		map_put(&r->tree->refused, path_hash(e->from), op->exec);
+		e->was.len = 0;
+		code = 0;
+	}
 	if (!code && copy_uses_window(r->tree, e))
 		copy_adapt_window(r);
 	e->copied = !code;
@@ -426,7 +433,6 @@ static void copy_end(struct storage_call *op, int code)
 	    map_get(&r->tree->spared, path_hash(e->from)))
 		map_put(&r->tree->refused, path_hash(e->from), r->tree);
 	e->version = op->write.version;
-	e->was = write_ops(r->tree)->rename ? op->write.was : e->stat.version;
 	tree_request_end(op, code == ERR_CHANGED || code == -ENOENT ? 0 : code);
 }
 
@@ -468,8 +474,9 @@ static void on_renamed(struct storage_call *op, int code)
 		on_copied(op, code);
 }
 
-/* The driver would take an earlier attempt's copy for the result of this one,
- * although the source may have changed since.  So that copy is replaced. */
+/* The driver would take the copy of an earlier attempt or pass for the result
+ * of this one, although the source may have changed since.  So it is replaced.
+ */
 static void on_copy_sought(struct storage_call *op, int code)
 {
 	struct tree_request *r = container_of(op, struct tree_request, op);
@@ -491,7 +498,8 @@ static void copy_file(struct tree_request *r)
 	const struct ufs_write_ops *ops = write_ops(r->tree);
 
 	prepare_copy(r);
-	if (r->tree->checks && r->op.exec->req->again && !ops->rename &&
+	if (r->tree->checks &&
+	    (r->op.exec->req->again || r->tree->passes > 1) && !ops->rename &&
 	    ops->recognize && !r->entry->collided) {
 		r->op.write.path = r->entry->to;
 		storage_call_write(&r->op, ops->recognize, on_copy_sought);
@@ -534,29 +542,29 @@ static void copy_some(struct tree_operation *t)
 
 /* ---- deleting ---- */
 
-/* Removes the entries of the page from `first` on, and before `end`. */
-static void remove_range(struct tree_operation *t, uint32_t type, size_t first,
-			 size_t end)
-{
-	struct tree_request *r;
-	size_t i, n = 0;
-
-	for (i = first; i < end; i++)
-		if (tree_deletes(t, t->page[i]))
-			t->paths[first + n++] = t->page[i]->from;
-	if (!n)
-		return;
-	r = tree_request_new(t, end - first == 1 ? t->page[first] : NULL);
-	r->op.write = (struct ufs_write){ .paths = t->paths + first,
-					  .n_paths = n,
-					  .stat.mode = type };
-	storage_call_write(&r->op, write_ops(t)->remove, tree_request_end);
-}
-
 static void remove_some(struct tree_operation *t)
 {
 	for (; tree_has_room(t, REQUESTS) && t->begun < t->n_page; t->begun++)
-		remove_range(t, S_IFREG, t->begun, t->begun + 1);
+		tree_remove_files(t, t->begun, t->begun + 1);
+}
+
+static void remove_dirs(struct tree_operation *t)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < t->n_page; i++)
+		if (tree_deletes(t, t->page[i]))
+			t->paths[n++] = t->page[i]->from;
+	if (!n)
+		return;
+
+	struct tree_request *r =
+		tree_request_new(t, t->n_page == 1 ? t->page[0] : NULL);
+
+	r->op.write = (struct ufs_write){ .paths = t->paths,
+					  .n_paths = n,
+					  .stat.mode = S_IFDIR };
+	storage_call_write(&r->op, write_ops(t)->remove, tree_request_end);
 }
 
 /* ---- directories ---- */
@@ -637,7 +645,9 @@ static bool next_phase(struct tree_operation *t)
 	case TREE_ASKS:
 		t->phase = !t->n_page ? TREE_LISTS
 			   : t->moves ? TREE_COPIES
-				      : TREE_CHECKS;
+				      : TREE_REMOVES;
+		if (t->phase == TREE_REMOVES)
+			tree_remove_files(t, 0, t->n_page);
 		break;
 	case TREE_COPIES:
 		t->phase = TREE_REPORTS;
@@ -647,13 +657,8 @@ static bool next_phase(struct tree_operation *t)
 		t->exec->copied = !t->has_missed && !t->uncopied.code &&
 				  list_empty(&t->unlisted) &&
 				  wave_with(t, 1) == WAVES;
-		t->phase = TREE_CHECKS;
-		if (t->checks)
-			tree_check_sources(t);
-		break;
-	case TREE_CHECKS:
 		t->phase = TREE_REMOVES;
-		remove_range(t, S_IFREG, 0, t->n_page);
+		tree_remove_files(t, 0, t->n_page);
 		break;
 	case TREE_REMOVES:
 	case TREE_REMOVES_SINGLY:
@@ -663,7 +668,7 @@ static bool next_phase(struct tree_operation *t)
 		break;
 	case TREE_MAKES_DIRS:
 		t->phase = TREE_REMOVES_DIRS;
-		remove_range(t, S_IFDIR, 0, t->n_page);
+		remove_dirs(t);
 		break;
 	case TREE_REMOVES_DIRS:
 		t->phase = TREE_MAKES_DIRS;

@@ -33,7 +33,6 @@ enum tree_phase {
 	TREE_ASKS, /* which files of the page the leader knows */
 	TREE_COPIES,
 	TREE_REPORTS,
-	TREE_CHECKS, /* the sources of a move, before they are deleted */
 	TREE_REMOVES,
 	TREE_REMOVES_SINGLY, /* after the storage has refused a batch */
 	TREE_MAKES_DIRS,
@@ -54,11 +53,8 @@ struct tree_operation {
 	struct list files[WAVES]; /* files that are not in a page yet */
 	size_t n_files[WAVES];
 	struct found_entry *page[PAGE];
-	const char *paths[PAGE];
+	const char *paths[PAGE]; /* of the directories being removed */
 	size_t n_page, begun;
-	/* For TREE_CHECKS, in the order of the page. */
-	struct target *sources;
-	struct persist_op_condition *copied;
 
 	unsigned requests;   /* in flight */
 	struct limit window; /* for the copies */
@@ -79,6 +75,10 @@ struct tree_request {
 	struct tree_operation *tree;
 	struct found_entry *entry;
 	uint64_t sent_ms;
+	/* For a removal of files. */
+	struct target *targets;
+	struct persist_op_condition *conditions;
+	size_t n_targets;
 };
 
 static inline uint64_t path_hash(const char *path)
@@ -101,7 +101,8 @@ void tree_advance(struct tree_operation *t);
 /* Sends the files of the page to the leader in TREE_ASKS, and their copies in
  * TREE_REPORTS. */
 void tree_report_page(struct tree_operation *t);
-/* Keeps the sources of the page that have changed since they were copied. */
-void tree_check_sources(struct tree_operation *t);
+/* Deletes the files of the page from `first` on, and before `end`, except those
+ * that have changed since they were listed or copied. */
+void tree_remove_files(struct tree_operation *t, size_t first, size_t end);
 /* Whether this entry of the page is to be deleted. */
 bool tree_deletes(const struct tree_operation *t, const struct found_entry *e);

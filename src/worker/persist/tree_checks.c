@@ -108,7 +108,7 @@ void tree_report_page(struct tree_operation *t)
 	free(paths);
 }
 
-/* ---- the sources of a move ---- */
+/* ---- deleting ---- */
 
 bool tree_deletes(const struct tree_operation *t, const struct found_entry *e)
 {
@@ -119,36 +119,68 @@ bool tree_deletes(const struct tree_operation *t, const struct found_entry *e)
 	return !stays && (!t->moves || (e->copied && !e->renamed));
 }
 
-static void on_sources_checked(struct storage_call *op, int code)
+static void on_files_removed(struct storage_call *op, int code)
 {
-	struct tree_operation *t =
-		container_of(op, struct tree_request, op)->tree;
+	struct tree_request *r = container_of(op, struct tree_request, op);
+	struct tree_operation *t = r->tree;
 
-	for (size_t i = 0; !code && i < t->n_page; i++)
-		if (t->sources[i].state == TARGET_FOREIGN)
-			map_put(&t->refused, path_hash(t->page[i]->from),
-				t->exec);
-	free(t->sources);
-	free(t->copied);
+	for (size_t i = 0; i < r->n_targets; i++) {
+		const struct target *file = &r->targets[i];
+
+		if (file->state != TARGET_FOREIGN)
+			continue;
+		map_put(&t->refused, path_hash(file->path), t->exec);
+		if (t->moves)
+			source_warn_of_change(t->exec, file->path);
+		else
+			t->exec->result = PERSIST_OP_CONFLICT;
+	}
+	free(r->targets);
+	free(r->conditions);
 	tree_request_end(op, code);
 }
 
-/* The copies of a page may have taken long. */
-void tree_check_sources(struct tree_operation *t)
+static void request_add_file(struct tree_request *r,
+			     const struct found_entry *e)
 {
-	t->sources = mem_array(t->n_page, sizeof(*t->sources));
-	t->copied = mem_array(t->n_page, sizeof(*t->copied));
-	for (size_t i = 0; i < t->n_page; i++) {
-		const struct found_entry *e = t->page[i];
+	const struct ufs_version *version =
+		r->tree->moves ? &e->was : &e->stat.version;
+	struct persist_op_condition *c = &r->conditions[r->n_targets];
+	struct target *file = &r->targets[r->n_targets++];
 
-		if (tree_deletes(t, e))
-			t->copied[i] = (struct persist_op_condition){
-				.kind = REQUIRES_VERSION,
-				.version = { e->was.bytes, e->was.len },
-			};
-		t->sources[i].path = e->from;
-		t->sources[i].wanted = &t->copied[i];
-	}
-	targets_check(&tree_request_new(t, NULL)->op, t->sources, t->n_page,
-		      on_sources_checked);
+	*file = (struct target){ .path = e->from, .wanted = c };
+	if (!r->tree->checks)
+		return;
+	*c = (struct persist_op_condition){
+		.kind = REQUIRES_VERSION,
+		.version = { version->bytes, version->len },
+	};
+	file->state = TARGET_SEEN;
+	file->found = e->stat;
+}
+
+/* The listing is the check of a removal.  The copies of a move may have taken
+ * long since then. */
+void tree_remove_files(struct tree_operation *t, size_t first, size_t end)
+{
+	size_t n = 0;
+
+	for (size_t i = first; i < end; i++)
+		n += tree_deletes(t, t->page[i]);
+	if (!n)
+		return;
+
+	struct tree_request *r =
+		tree_request_new(t, end - first == 1 ? t->page[first] : NULL);
+
+	r->targets = mem_array(n, sizeof(*r->targets));
+	r->conditions = mem_array(n, sizeof(*r->conditions));
+	for (size_t i = first; i < end; i++)
+		if (tree_deletes(t, t->page[i]))
+			request_add_file(r, t->page[i]);
+	if (t->moves)
+		targets_check_and_remove(&r->op, r->targets, n,
+					 on_files_removed);
+	else
+		targets_remove(&r->op, r->targets, n, on_files_removed);
 }

@@ -569,6 +569,7 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 		if (k->o->s3)
 			run_s3_await_fills(k);
 		persisted = keeper_finish_writes(k);
+		keeper_relay(k);
 		if (persisted && k->plan->is_master)
 			keeper_check(k, keeper_check_losses(k));
 		if (persisted && k->plan->is_master && k->o->scratch)

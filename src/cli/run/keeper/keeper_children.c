@@ -77,9 +77,10 @@ static void keeper_relay_log_line(struct keeper *k,
 				  const struct keeper_child *c,
 				  const char *line)
 {
-	char *text = k->tasks.last.type == TASK_READY
-			     ? log_watch_line(&k->log_watch, line)
-			     : NULL;
+	char *text =
+		k->tasks.last.type == TASK_READY || log_watch_is_outcome(line)
+			? log_watch_line(&k->log_watch, line)
+			: NULL;
 
 	if (text)
 		cli_warn(&k->cli, "%s", TEXT_PATH(text));

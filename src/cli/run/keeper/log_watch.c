@@ -111,6 +111,16 @@ const char *log_watch_advice(const char *text)
 	return strstr(text, "worker.dirs") ? CACHE_ADVICE : "";
 }
 
+bool log_watch_is_outcome(const char *line)
+{
+	char *notice = log_watch_field(line, LOG_JOB_NOTICE);
+	const bool is_outcome =
+		notice && !strcmp(notice, LOG_JOB_NOTICE_OUTCOME);
+
+	free(notice);
+	return is_outcome;
+}
+
 char *log_watch_line(struct log_watch *w, const char *line)
 {
 	char *warning = log_watch_field(line, LOG_JOB_WARNING);

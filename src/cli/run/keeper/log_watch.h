@@ -15,6 +15,8 @@ struct log_watch {
 /* Returns a message, which the caller frees, if this line of a log is the first
  * with its cause.  Otherwise returns NULL. */
 char *log_watch_line(struct log_watch *w, const char *line);
+/* Whether the line's warning is still of interest after the job has ended. */
+bool log_watch_is_outcome(const char *line);
 /* Returns whether to show a finding of the leader: it is the first of its kind,
  * and no line has shown the error with which its text ends. */
 bool log_watch_finding(struct log_watch *w, const char *kind, const char *text);
