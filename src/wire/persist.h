@@ -267,6 +267,7 @@ enum stage_mode {
  * on it.  Most fields are those of struct persist_op_view
  * (core/namespace/persist/persist_ops.h).  The others are:
  *
+ * - `to`, for a PERSIST_OP_DELETE: the target of the move that it completes.
  * - `others`: more files for a PERSIST_OP_DELETE to delete, or files that a
  *   PERSIST_OP_DELETE_TREE may leave, because puts will replace them.
  * - `tag`: see struct ufs_write.
@@ -285,7 +286,8 @@ enum stage_mode {
  * - `links`: the mount has LINKS_OPTION.  Requires the call carry_out_links in
  *   the same way, except for the put of a file.
  * - `empty`, with `links`: the put is for a directory without known entries.
- * - `vacant`, with `links`: the put replaces no known link or directory.
+ * - `vacant`, with `links`: the put replaces no known link or directory.  With
+ *   `empty`, the directory gets a marker even if it still has objects.
  * - `replaces`: an object is expected at the target.  Only for statistics.
  * - `spared`: files that a move copies but does not delete, because staged
  *   uploads will replace them.

@@ -231,12 +231,46 @@ static bool is_empty_directory(const struct namespace *ns, uint64_t ino)
 	       namespace_next(ns, dir.id, 0, &child) == -ENOENT;
 }
 
+struct overtaken_search {
+	const struct scheduled_op *put;
+	size_t found;
+};
+
+static void count_overtaken(void *owner, struct order_entry *e)
+{
+	struct overtaken_search *search = owner;
+	const struct scheduled_op *op = op_of_order(e);
+
+	search->found += op->kind == PERSIST_OP_DELETE &&
+			 op->number < search->put->number;
+}
+
+/* Whether the put of a directory runs ahead of deletes that empty it.  What a
+ * listing finds there then does not keep the directory in the storage. */
+static bool precedes_deletes(const struct scheduled_op *s,
+			     const struct persist_op_view *v)
+{
+	struct overtaken_search search = { s, 0 };
+
+	order_each(&s->p->order, v->mount, v->path, count_overtaken, &search);
+	return search.found > 0;
+}
+
+static bool put_is_vacant(const struct scheduled_op *s,
+			  const struct persist_op_view *v)
+{
+	return !s->hold.overtakes &&
+	       (persist_op_is_first(persister_tree(s->p), v) ||
+		(s->hold.change && s->hold.change->overwrites));
+}
+
 static struct carry_out_request request_for(const struct scheduled_op *s,
 					    const struct persist_op_view *v)
 {
 	const struct namespace *ns = persister_tree(s->p);
 	const bool links = persist_ops_store_links(ns, v->mount);
 	const bool puts = links && v->kind == PERSIST_OP_PUT;
+	const bool empty = puts && is_empty_directory(ns, v->ino);
 
 	return (struct carry_out_request){
 		.step = v->number,
@@ -265,10 +299,9 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 		.urgent = s->urgent,
 		.replaces = seen_has_object(ns, v->number),
 		.links = links,
-		.empty = puts && is_empty_directory(ns, v->ino),
-		.vacant = puts && !s->hold.overtakes &&
-			  (persist_op_is_first(ns, v) ||
-			   (s->hold.change && s->hold.change->overwrites)),
+		.empty = empty,
+		.vacant = empty ? precedes_deletes(s, v)
+				: puts && put_is_vacant(s, v),
 	};
 }
 
