@@ -226,11 +226,14 @@ static int on_unstored(void *arg, const void *reply)
 		n->out->lacks_data |=
 			reason_loses_data(r->reasons.at[i], r->modes.at[i]);
 		if (r->reasons.at[i] == UNSTORED_CONFLICT) {
-			cli_warn(n->cli,
-				 "%s was renamed because of a conflict with "
-				 "another writer of the storage: merge or "
-				 "remove it",
-				 TEXT_SHOWN(r->paths.at[i]));
+			cli_warn(
+				n->cli,
+				"%s was renamed because of a conflict with "
+				"another writer of the storage: merge or "
+				"remove it; to avoid conflicts, give each "
+				"writer its own names, or set " LAST_WINS_OPTION
+				"=true",
+				TEXT_SHOWN(r->paths.at[i]));
 			continue;
 		}
 		cause = i < r->causes.n ? r->causes.at[i] : (schema_bytes){ 0 };

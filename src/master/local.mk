@@ -171,6 +171,7 @@ libmaster_a_SOURCES += %D%/persist/conflicts.c
 libmaster_a_SOURCES += %D%/persist/refusals.c %D%/persist/refusals.h
 libmaster_a_SOURCES += %D%/persist/flush.c
 libmaster_a_SOURCES += %D%/persist/health.c
+libmaster_a_SOURCES += %D%/persist/link_races.c %D%/persist/link_races.h
 libmaster_a_SOURCES += %D%/persist/not_removed.c
 libmaster_a_SOURCES += %D%/persist/order.c %D%/persist/order.h
 libmaster_a_SOURCES += %D%/persist/persister.c %D%/persist/persister.h

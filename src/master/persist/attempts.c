@@ -18,6 +18,7 @@
 #include "core/namespace/conditions/seen.h"
 #include "core/namespace/links/links.h"
 #include "master/persist/edits.h"
+#include "master/persist/link_races.h"
 #include "master/persist/recheck.h"
 #include "master/persist/refusals.h"
 #include "master/persist/step_graph.h"
@@ -397,6 +398,7 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 		    struct known_worker *k, struct carry_out_request req)
 {
 	schema_bytes others[PERSIST_BATCH];
+	char link_version[LINK_VERSION_SIZE];
 	struct put_acls acls;
 	struct list ops;
 
@@ -418,6 +420,7 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 			(schema_bytes_array){ others,
 					      steps_list_spared(s, v, others) };
 	s->hold.spares |= req.spared.n || req.others.n;
+	link_race_adjust_request(s, &req, link_version);
 	calls_begin(s->p, k, &ops, &req);
 }
 

@@ -31,6 +31,7 @@
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/conditions/seen.h"
 #include "core/namespace/persist/tags.h"
+#include "master/persist/link_races.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
 #include "master/persist/trees.h"
@@ -333,7 +334,7 @@ static void op_take_reply(struct scheduled_op *s,
 		op_schedule(s, 0);
 	} else if (r->staged) {
 		op_staged(s, r->receipt);
-	} else {
+	} else if (!link_race_takes_reply(s, r, clear_ms)) {
 		record_result(s, r->end, clear_ms);
 	}
 }

@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
+#include "master/persist/link_races.h"
 #include "master/persist/recheck.h"
 #include "master/persist/recovery.h"
 #include "master/persist/refusals.h"
@@ -324,4 +325,5 @@ void persister_close(struct persister *p)
 	probes_close(p);
 	rechecks_close(p);
 	not_removed_close(p);
+	link_races_close(p);
 }

@@ -21,6 +21,7 @@
  * - health.c reports stalls and their causes.
  * - refusals.c reports the changes that the storage has refused.
  * - not_removed.c reports the removals that conflicts have cancelled.
+ * - link_races.c lets our symbolic links give way to those of other programs.
  * - recovery.c gives up lost files, and undoes the changes held behind them.
  * - unstored.c finds entries that will never reach the storage.
  *
@@ -174,6 +175,9 @@ struct persister {
 	uint64_t refusals_logged;  /* of refusals_count() */
 	struct list not_removed;   /* struct not_removed */
 	unsigned n_not_removed;
+	/* When paths were removed or renamed (link_races.c).  When the first
+	 * map is full, it replaces the second. */
+	struct map vacated[2];
 	struct task work;
 	bool work_posted;
 	struct timer alarm;

@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/conditions/seen.h"
+#include "master/persist/link_races.h"
 #include "master/persist/recheck.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
@@ -357,9 +358,12 @@ static void op_note_result(struct scheduled_op *s)
 {
 	uint64_t clear_ms = 0;
 
+	if (!op_is_claimed(s))
+		link_races_note_vacated(s);
 	if (s->kind == PERSIST_OP_DELETE || s->kind == PERSIST_OP_DELETE_TREE)
 		not_removed_note(s);
-	else if (s->end.result == PERSIST_OP_DONE)
+	else if (s->end.result == PERSIST_OP_DONE &&
+		 s->link_race != LINK_GIVES_WAY)
 		recheck_note_stored(s);
 	else if (s->end.result == PERSIST_OP_CONFLICT)
 		clear_ms = steps_op_conflicts(s);

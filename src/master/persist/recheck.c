@@ -67,6 +67,9 @@ struct recheck_request {
 
 /* ---- the age of a version ---- */
 
+/* In place of a time: the known version is wrong. */
+constexpr uint64_t OUTDATED_MS = UINTPTR_MAX - 1;
+
 static uint64_t name_hash(const struct inode_view *v)
 {
 	return XXH3_64bits_withSeed(v->name.ptr, v->name.len, v->parent);
@@ -101,7 +104,7 @@ void recheck_note_listed(struct persister *p, const struct learn_record *r)
 	}
 }
 
-void recheck_note_stored(const struct scheduled_op *s)
+static void note_op_confirmed(const struct scheduled_op *s, uint64_t at_ms)
 {
 	struct persist_op_view op;
 	struct inode_view v;
@@ -110,8 +113,17 @@ void recheck_note_stored(const struct scheduled_op *s)
 	    !S_ISDIR(s->mode) &&
 	    persist_ops_get(persister_tree(s->p), s->number, &op) &&
 	    !namespace_get_ino(persister_tree(s->p), op.ino, &v))
-		note_confirmed(s->p->rechecks, name_hash(&v),
-			       persister_now_ms(s->p));
+		note_confirmed(s->p->rechecks, name_hash(&v), at_ms);
+}
+
+void recheck_note_stored(const struct scheduled_op *s)
+{
+	note_op_confirmed(s, persister_now_ms(s->p));
+}
+
+void recheck_note_replaced(const struct scheduled_op *s)
+{
+	note_op_confirmed(s, OUTDATED_MS);
 }
 
 static void note_earliest_op(void *earliest_ms, struct order_entry *e)
@@ -139,6 +151,8 @@ static bool is_confirmed(struct persister *p, const struct inode_view *v,
 
 	if (!at)
 		at = (uintptr_t)map_get(&confirmed[1], name_hash(v));
+	if (at == OUTDATED_MS + 1)
+		return false;
 	if (at && now_ms - (at - 1) < CONFIRMED_MS)
 		return true;
 	age_ms = freshness_age_ms(p->o.loader, v);

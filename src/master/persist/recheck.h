@@ -32,3 +32,6 @@ bool recheck_is_pending(const struct scheduled_op *s,
  * succeeded.  Both confirm versions. */
 void recheck_note_listed(struct persister *p, const struct learn_record *r);
 void recheck_note_stored(const struct scheduled_op *s);
+/* Call when another writer is known to have replaced what the operation stores.
+ * The next overwrite is then checked, however young the version is. */
+void recheck_note_replaced(const struct scheduled_op *s);

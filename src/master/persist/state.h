@@ -31,6 +31,13 @@ enum op_extent {
 	EXTENT_TREE,  /* It moves or removes a directory with its contents. */
 };
 
+/* The outcome for a symbolic link that meets another one (link_races.h). */
+enum link_race : uint8_t {
+	LINK_UNCONTESTED,
+	LINK_GIVES_WAY, /* A move has only its source left to delete. */
+	LINK_IN_CONFLICT,
+};
+
 /* The queues of a storage, in the order in which they are served. */
 enum persist_queue {
 	QUEUE_URGENT,  /* a client is waiting for them */
@@ -202,6 +209,7 @@ struct scheduled_op {
 	uint32_t error; /* errno of the last failure; `why` is its message */
 	char *why;
 	struct move_copy *copy; /* made by a failed attempt; or NULL */
+	enum link_race link_race;
 
 	bool has_end;
 	struct persist_op_end end; /* owns its version strings */

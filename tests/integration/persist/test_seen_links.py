@@ -44,7 +44,8 @@ class Directory:
     def entries(self):
         return {p.name: "-> " + os.readlink(p) if p.is_symlink()
                 else p.read_text() for p in self.top.iterdir()
-                if not p.name.startswith(".")}
+                if not p.name.startswith(".")
+                and (p.is_symlink() or p.is_file())}
 
 
 class Bucket:
@@ -118,6 +119,7 @@ def test_changes_of_links_leave_later_files(site):
 
 @with_links
 def test_changes_leave_later_links(site):
+    """Only our file gets a conflict name."""
     names = ["new", "latest", "was-file", "target", "removed", "removed-file",
              "replaced", "equal"]
     status, messages = site.job.run(
@@ -131,10 +133,81 @@ def test_changes_leave_later_links(site):
         rm out/removed out/removed-file""",
         lambda: [site.link(name, "theirs") for name in names])
     assert status == 125 and "removed-file" in messages, messages
+    assert "give each job its own names" in messages, messages
+    assert "acached.last-upload-wins=true" in messages, messages
     assert_stored(site, dict.fromkeys(names, "-> theirs") | {
-        "new.conflict": "-> 2", "latest.conflict": "-> 3",
-        "was-file.conflict": "-> 4", "target.conflict": "-> 1",
         "replaced.conflict": "5\n"})
+
+
+@with_links
+def test_a_link_gives_way_to_a_later_link(site):
+    """mv asks for a free name first, and `move` does not."""
+    targets = {"new": "kept", "moved-new": "/elsewhere/kept", "latest": "loop",
+               "loop": "loop", "free": "../missing", "taken": "a/../kept/",
+               "exclusive": "removed-not", "again": "kept"}
+    status, messages = site.job.run(
+        """ls out >&2; echo 1 >out/removed; echo 1 >out/kept
+        for name in latest again taken stored-1 stored-2 stored-3; do
+            ln -s 1 out/$name
+        done; sync_; theirs
+        echo 2 >out/saved; ln -s saved out/new; ln -sfn saved out/latest
+        ln -s saved out/tmp; mv -T out/tmp out/moved-new
+        move out/stored-1 out/free; move out/stored-2 out/taken
+        mv -T out/stored-3 out/exclusive; rm out/removed
+        rm out/again; ln -s saved out/again""",
+        lambda: [site.link(*pair) for pair in targets.items()])
+    assert status == 0 and messages.count("its link stays") == 1, messages
+    assert "not removed" not in messages, messages
+    assert_stored(site, {name: "-> " + to for name, to in targets.items()} | {
+        "kept": "1\n", "saved": "2\n"})
+
+
+@with_links
+def test_a_changed_source_does_not_give_way(site):
+    status, messages = site.job.run(
+        """ls out >&2; ln -s 1 out/source; sync_; theirs
+        move out/source out/latest""",
+        lambda: [site.link("source", "other"), site.link("latest", "theirs")])
+    assert status == 125, messages
+    assert_stored(site, {"latest": "-> theirs", "latest.conflict": "-> other"})
+
+
+@with_links
+def test_a_link_that_gave_way_is_refreshed_and_replaced(site, program):
+    status, messages = site.job.run(
+        f"""ls out >&2; theirs; ln -s 1 out/latest; ln -s 1 out/best; sync_
+        ln -sfn 2 out/latest; sync_; {program} fs ls -f out >&2
+        test $(readlink out/best) = theirs""",
+        lambda: [site.link(name, "theirs") for name in ("latest", "best")])
+    assert status == 0, messages
+    assert_stored(site, {"latest": "-> 2", "best": "-> theirs"})
+
+
+@with_links
+def test_a_link_to_what_we_take_away_is_a_conflict(site):
+    """The renames are stored before our links, and the removals wait."""
+    targets = {"a": "removed", "b": "./missing/../removed/below", "c": "hop",
+               "d": "/any/mountpoint/removed", "e": "../out/hop", "f": "old",
+               "g": "renamed", "h": "dir", "i": "renamed-dir/file", "j": "."}
+
+    def theirs():
+        for pair in [("hop", "removed"), *targets.items()]:
+            site.link(*pair)
+
+    status, messages = site.job.run(
+        """ls out >&2; mkdir out/dir out/renamed-dir; ln -s kept out/old
+        for name in removed renamed dir/file renamed-dir/file; do
+            echo 1 >out/$name
+        done
+        for name in %(names)s; do ln -s 1 out/$name; done; sync_; theirs
+        mv out/renamed out/file; mv out/renamed-dir out/new-dir
+        for name in %(names)s; do ln -sfn 2 out/$name; done
+        rm out/removed out/old out/dir/file""" % {"names": " ".join(targets)},
+        theirs)
+    assert status == 125 and "its link stays" not in messages, messages
+    found = site.entries()
+    assert {k[0] for k in found if ".conflict-" in k} == targets.keys()
+    assert (found["removed"], found["old"]) == ("1\n", "-> kept")
 
 
 @with_links

@@ -266,6 +266,12 @@ static int keeper_check_renames(struct keeper *k)
 	return rv;
 }
 
+#define CONFLICT_REMEDIES                                                     \
+	", because another program wrote that name; rename or remove one of " \
+	"the two, and give each job its own names, or let the last upload "   \
+	"win "                                                                \
+	"with --option " LAST_WINS_OPTION "=true"
+
 /* A job's rotation may have removed its conflict file unnoticed.  The user of a
  * mount is told to do that, so there only the remaining files count. */
 int keeper_check_losses(struct keeper *k)
@@ -276,7 +282,7 @@ int keeper_check_losses(struct keeper *k)
 	if (!rv && l.paths.n)
 		rv = err_set(&k->cli.err, -ESTALE,
 			     "a file is not persisted under its own name, but "
-			     "as %s",
+			     "as %s" CONFLICT_REMEDIES,
 			     l.paths.at[0]);
 	run_words_close(&l.paths);
 	if (!rv)
@@ -286,7 +292,7 @@ int keeper_check_losses(struct keeper *k)
 	if (!rv && *k->conflict && !k->o->is_mount)
 		rv = err_set(&k->cli.err, -ESTALE,
 			     "a file was not persisted under its own name, but "
-			     "as %s",
+			     "as %s" CONFLICT_REMEDIES,
 			     k->conflict);
 	if (!rv && k->has_lost_links)
 		rv = err_set(&k->cli.err, -EOPNOTSUPP,

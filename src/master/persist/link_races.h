@@ -1,0 +1,31 @@
+/*
+ * Lets our symbolic link give way to another program's link of the same name.
+ *
+ * Jobs that share a directory often point one link, such as `latest`, at their
+ * own results.  No data is lost if the other link stays, so our operation ends
+ * as if it had been stored just before that one.
+ *
+ * That is wrong if their link leads to something that we remove or rename,
+ * because only our link would then have been valid.  The operation keeps its
+ * conflict in that case, and whenever the leader cannot find out.
+ *
+ * The journal gets only the usual results, so masters of any release agree.
+ */
+#pragma once
+
+#include "core/namespace/conditions/seen_symlinks.h"
+#include "master/persist/state.h"
+
+void link_races_close(struct persister *p);
+
+/* Call when a delete or move has got its result. */
+void link_races_note_vacated(const struct scheduled_op *s);
+/* Call with each result that a worker reports.  Returns true if it has taken
+ * over the operation, which it later ends or schedules again. */
+bool link_race_takes_reply(struct scheduled_op *s,
+			   const struct carry_out_reply *r, uint64_t clear_ms);
+/* If the move of a link has given way, turns its request into the delete of its
+ * source.  The request then points into `buf`. */
+void link_race_adjust_request(const struct scheduled_op *s,
+			      struct carry_out_request *req,
+			      char buf[LINK_VERSION_SIZE]);
