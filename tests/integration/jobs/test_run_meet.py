@@ -327,6 +327,10 @@ LAUNCHERS = {
                 "PMIX_NAMESPACE=7",
     "kubeflow": "RANK=@ WORLD_SIZE=16 PET_NODE_RANK=@ PET_NNODES=2 "
                 "MASTER_ADDR=node1",
+    "jax": "JAX_PROCESS_ID=@ JAX_NUM_PROCESSES=2 "
+           "JAX_COORDINATOR_ADDRESS=node1:29500",
+    "tpu": "TPU_WORKER_ID=@ TPU_WORKER_HOSTNAMES=node1,node2",
+    "sagemaker": 'SM_CURRENT_HOST=algo-@ SM_HOSTS=["algo-0","algo-1"]',
     "lightning": "NODE_RANK=@ WORLD_SIZE=2 MASTER_ADDR=node1",
     "workers": "RANK=@ LOCAL_RANK=@ WORLD_SIZE=2",
     "slurm": "SLURM_STEP_ID=0 SLURM_NODEID=@ SLURM_STEP_NUM_NODES=2 "
@@ -345,7 +349,10 @@ def launch(site: Site, name: str, options: str,
 @pytest.mark.parametrize("name, options", [
     ("open-mpi", "--meet node1"), ("kubeflow", "--meet auto:99"),
     ("lightning", "--meet auto"), ("lightning", "--meet node2 --size 2"),
-    ("slurm", "--meet auto"),
+    ("slurm", "--meet auto"), ("jax", "--meet auto"),
+    pytest.param("jax", "--meet node2 --size 2", marks=pytest.mark.full),
+    pytest.param("tpu", "--meet auto", marks=pytest.mark.full),
+    pytest.param("sagemaker", "--meet node1", marks=pytest.mark.full),
     ("open-mpi", "--launcher auto --meeting-dir ../shared")])
 def test_the_launcher_gives_the_place(site: Site, name: str,
                                       options: str) -> None:
@@ -388,9 +395,10 @@ def test_the_ssh_mode_of_deepspeed_causes_a_warning(
     assert out.count("--no_ssh") == 1 and "FIRST_HOST" not in out
 
 
-@pytest.mark.parametrize("name", ["open-mpi", "workers", "kubeflow"])
+@pytest.mark.parametrize("name", ["open-mpi", "workers", "kubeflow", "jax",
+                                  "tpu", "sagemaker"])
 def test_each_rank_refuses_a_cluster_of_its_own(site: Site, name: str) -> None:
-    host = "auto" if "MASTER_ADDR" in LAUNCHERS[name] else "FIRST_HOST"
+    host = "FIRST_HOST" if name in ("open-mpi", "workers") else "auto"
     for task in launch(site, name, ""):
         out = task.finish(2)
         assert "give --meet " + host in out and "give --size 1" in out
@@ -403,6 +411,11 @@ def test_independent_ranks_get_their_own_clusters(site: Site,
                                                   options: str) -> None:
     out = "".join(task.finish() for task in launch(site, "kubeflow", options))
     assert out.count("a cluster of 1 node") == 2 and "further ranks" not in out
+
+
+def test_a_worker_of_ray_causes_a_warning(site: Site) -> None:
+    out = stand_in(site, 0, "", "ray start --block --address node2:1").finish()
+    assert "`ray start --address` suggests further ranks" in out
 
 
 def test_a_guess_of_further_ranks_only_warns(site: Site) -> None:

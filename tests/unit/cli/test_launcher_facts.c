@@ -19,6 +19,14 @@
 #define KUBEFLOW \
 	"PET_NODE_RANK=1 PET_NNODES=2 PET_MASTER_ADDR=a PET_MASTER_PORT=5 "
 #define LIGHTNING "NODE_RANK=1 MASTER_ADDR=a MASTER_PORT=5 "
+#define JAX "JAX_PROCESS_ID=1 JAX_NUM_PROCESSES=2 JAX_COORDINATOR_ADDRESS=a:5 "
+#define TPU "TPU_WORKER_ID=1 TPU_WORKER_HOSTNAMES=a,b,c "
+#define ONE_TPU "TPU_WORKER_ID=0 TPU_WORKER_HOSTNAMES=localhost "
+#define SLICES                                         \
+	"MEGASCALE_NUM_SLICES=2 MEGASCALE_SLICE_ID=1 " \
+	"MEGASCALE_COORDINATOR_ADDRESS=m:8 "
+#define SAGEMAKER \
+	"SM_HOSTS=[\"a\",\"b\"] SM_CURRENT_HOST=b TRAINING_JOB_NAME=j "
 #define SLURM                                                    \
 	"SLURM_STEP_ID=0 SLURM_STEP_NUM_NODES=2 SLURM_PROCID=0 " \
 	"SLURM_STEP_NUM_TASKS=2 "
@@ -72,8 +80,27 @@ static void each_launcher_is_understood(void **)
 	assert_facts("JOB_COMPLETION_INDEX=3", "3/  ");
 }
 
+static void each_platform_is_understood(void **)
+{
+	assert_facts(JAX, "1/2 a .5");
+	assert_facts("PROCESS_ID=1 NUM_PROCESSES=2 COORDINATOR_ADDRESS=a:5",
+		     "1/2 a .5");
+	assert_facts("PROCESS_ID=1 NUM_PROCESSES=2", "/  ");
+	assert_facts(TPU, "1/3 a .0");
+	assert_facts(TPU SLICES, "4/6 m .8");
+	assert_facts(ONE_TPU SLICES, "1/2 m .8");
+	assert_facts(ONE_TPU "JOB_COMPLETION_INDEX=3", "3/1  ");
+	assert_facts("TPU_WORKER_ID=0 TPU_WORKER_HOSTNAMES=", "/  ");
+	assert_facts(SAGEMAKER, "1/2 a j");
+	assert_facts("SM_HOSTS=[\"a\",\"b\"]", "/2 a ");
+	assert_facts("SM_HOSTS=[1,2] SM_CURRENT_HOST=b", "/  ");
+	assert_facts("SM_HOSTS=a,b SM_CURRENT_HOST=b", "/  ");
+}
+
 static void the_innermost_launcher_counts(void **)
 {
+	assert_facts(SAGEMAKER OPEN_MPI, "1/4  7");
+	assert_facts(TPU JAX, "1/2 a .5");
 	assert_facts(SKYPILOT OPEN_MPI, "1/4  7");
 	assert_facts(SLURM OPEN_MPI, "1/4  7");
 	assert_facts(SLURM "PMI_RANK=1 PMI_SIZE=8 MPI_LOCALNRANKS=4", "1/8  ");
@@ -235,6 +262,13 @@ static void scripts_show_further_nodes(void **)
 	assert_false(has_ranks("NODE_RANK=0 WORLD_SIZE=1 python t"));
 	assert_true(has_ranks("deepspeed --num_nodes 2 t"));
 	assert_false(has_ranks("deepspeed --num_nodes 1 t"));
+	assert_true(
+		has_ranks("cd x && ray start --block \\\n --address=$HEAD"));
+	assert_true(has_ranks("if $H; then ray start --head\n"
+			      "else /bin/ray  start --address a:1; fi"));
+	assert_false(has_ranks("ray start --head; ray job submit --address a"));
+	assert_false(has_ranks("# ray start --address a:1\nray start --head"));
+	assert_false(has_ranks("xray start --address a:1"));
 }
 
 static void only_known_launchers_show_ranks_outside(void **)
@@ -282,6 +316,23 @@ static void only_known_launchers_show_ranks_outside(void **)
 		{ "mpiexec.hydra -hosts a,b t", 1, OUTSIDE_SHOWN },
 		{ "mpirun -H a,a t", 1, OUTSIDE_NONE },
 		{ "mpirun -n 2 t --hosts a,b", 1, OUTSIDE_NONE },
+		{ JAX "t", 1, OUTSIDE_SHOWN },
+		{ JAX "t", 2, OUTSIDE_NONE },
+		{ "JAX_PROCESS_ID=0 JAX_NUM_PROCESSES=1 t", 1, OUTSIDE_NONE },
+		{ TPU "t", 1, OUTSIDE_SHOWN },
+		{ TPU JAX "t", 2, OUTSIDE_SHOWN },
+		{ ONE_TPU "t", 1, OUTSIDE_NONE },
+		{ ONE_TPU SLICES "t", 1, OUTSIDE_SHOWN },
+		{ SAGEMAKER "t", 1, OUTSIDE_SHOWN },
+		{ SAGEMAKER OPEN_MPI "t", 4, OUTSIDE_NONE },
+		{ "SM_HOSTS=[\"a\"] SM_CURRENT_HOST=a t", 1, OUTSIDE_NONE },
+		{ "ray start --block --address a:1", 1, OUTSIDE_GUESSED },
+		{ "uv run ray start --address=a:1", 1, OUTSIDE_GUESSED },
+		{ "ray start --address a:1", 2, OUTSIDE_NONE },
+		{ "ray start --head --node-ip-address a", 1, OUTSIDE_NONE },
+		{ "ray job submit --address a", 1, OUTSIDE_NONE },
+		{ "KUBERAY_GEN_RAY_START_CMD=ray\tstart\t--address=a t", 1,
+		  OUTSIDE_GUESSED },
 	};
 	struct launcher_facts f;
 
@@ -307,7 +358,105 @@ static void a_file_of_hosts_shows_ranks_outside(void **)
 	close(fd);
 }
 
-TEST_MAIN(TEST(each_launcher_is_understood),
+static void mpirun_has_a_default_file_of_hosts(void **)
+{
+	static const char *const variables[] = {
+		"OMPI_MCA_orte_default_hostfile",
+		"PRTE_MCA_prte_default_hostfile", "HYDRA_HOST_FILE",
+		"I_MPI_HYDRA_HOST_FILE"
+	};
+	static const struct {
+		const char *command;
+		enum ranks_outside want;
+	} rows[] = {
+		{ "mpirun t", OUTSIDE_SHOWN },
+		{ "mpirun -n 2 t -H a", OUTSIDE_SHOWN },
+		{ "mpirun -H a t", OUTSIDE_NONE },
+		{ "sh run.sh", OUTSIDE_GUESSED },
+		{ "PMI_RANK=0 PMI_SIZE=1 t", OUTSIDE_NONE },
+	};
+	const int fd = memfd_create("hosts", MFD_CLOEXEC);
+	struct launcher_facts f;
+	char line[128];
+
+	for (unsigned hosts = 1; hosts <= 2; hosts++) {
+		dprintf(fd, "node-%u slots=1\n", hosts);
+		for (size_t i = 0; i < ARRAY_SIZE(variables); i++)
+			for (size_t k = 0; k < ARRAY_SIZE(rows); k++) {
+				snprintf(line, sizeof(line),
+					 "%s=/proc/self/fd/%d %s", variables[i],
+					 fd, rows[k].command);
+				if (find(&f, line, 1) !=
+				    (hosts > 1 ? rows[k].want : OUTSIDE_NONE))
+					fail_msg("%s", line);
+			}
+	}
+	snprintf(line, sizeof(line),
+		 "mpirun --mca orte_default_hostfile /proc/self/fd/%d t", fd);
+	assert_int_equal(find(&f, line, 1), OUTSIDE_SHOWN);
+	close(fd);
+}
+
+enum encoding { UTF8_MARK, UTF16, CR_ONLY, ENCODINGS };
+
+static void write_encoded(const char *path, const char *text, enum encoding e)
+{
+	FILE *file = fopen(path, "we");
+
+	assert_non_null(file);
+	fputs(e == UTF8_MARK ? "\xef\xbb\xbf"
+	      : e == UTF16   ? "\xff\xfe"
+			     : "",
+	      file);
+	for (; *text; text++) {
+		fputc(e == CR_ONLY && *text == '\n' ? '\r' : *text, file);
+		if (e == UTF16)
+			fputc(0, file);
+	}
+	assert_int_equal(fclose(file), 0);
+}
+
+static void files_may_have_any_encoding(void **)
+{
+	/* The file's directory or name goes between `before` and `after`. */
+	static const struct {
+		const char *text, *before, *after;
+		enum ranks_outside want;
+	} rows[] = {
+		{ "num_machines: 2\n", "accelerate launch --config_file ",
+		  "/resourceconfig.json t", OUTSIDE_SHOWN },
+		{ "a slots=1\nb slots=1\n", "deepspeed -i a@b -H ",
+		  "/resourceconfig.json t", OUTSIDE_SHOWN },
+		{ "a\nb\n", "mpirun -f ", "/resourceconfig.json t",
+		  OUTSIDE_SHOWN },
+		{ "a\na\n", "mpirun -f ", "/resourceconfig.json t",
+		  OUTSIDE_NONE },
+		{ "#!/bin/sh\ntorchrun --nnodes 2 t\n", "",
+		  "/resourceconfig.json", OUTSIDE_GUESSED },
+		{ "{\"current_host\": \"b\",\n\"hosts\": [\"a\", \"b\"]}",
+		  "SM_INPUT_CONFIG_DIR=", " t", OUTSIDE_SHOWN },
+	};
+	char dir[] = "/tmp/test_launcher_facts.XXXXXX", path[64], line[128];
+	struct launcher_facts f;
+
+	assert_non_null(mkdtemp(dir));
+	snprintf(path, sizeof(path), "%s/resourceconfig.json", dir);
+	for (enum encoding e = 0; e < ENCODINGS; e++)
+		for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+			write_encoded(path, rows[i].text, e);
+			snprintf(line, sizeof(line), "%s%s%s", rows[i].before,
+				 dir, rows[i].after);
+			if (find(&f, line, 1) != rows[i].want)
+				fail_msg("encoding %d: %s", (int)e, line);
+		}
+	assert_facts(line, "1/2 a ");
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(rmdir(dir), 0);
+}
+
+TEST_MAIN(TEST(each_launcher_is_understood), TEST(each_platform_is_understood),
+	  TEST(mpirun_has_a_default_file_of_hosts),
+	  TEST(files_may_have_any_encoding),
 	  TEST(the_innermost_launcher_counts),
 	  TEST(accelerate_has_options_and_a_file),
 	  TEST(lightning_has_variables_and_a_command),

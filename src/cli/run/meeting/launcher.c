@@ -19,6 +19,7 @@
 #include "cli/run/meeting/launcher_facts.h"
 #include "cli/run/meeting/meeting_room.h"
 #include "cli/run/meeting/slurm.h"
+#include "runtime/config/textfile.h"
 #include "runtime/network/this_host.h"
 #include "runtime/secrets/secret.h"
 #include "runtime/system/io.h"
@@ -38,12 +39,42 @@ const char *launcher_variable(const char *name)
 	return value ? value : "";
 }
 
+struct launcher_buffer {
+	char *at;
+	size_t left;
+};
+
+static int launcher_append_line(void *arg, char *line)
+{
+	struct launcher_buffer *b = arg;
+	const size_t len =
+		(size_t)snprintf(b->at, b->left, "%s\n", textfile_trim(line));
+
+	if (len >= b->left)
+		return 1;
+	b->at += len;
+	b->left -= len;
+	return 0;
+}
+
 void launcher_read(const char *path, char *text, size_t size)
 {
+	struct launcher_buffer buffer = { text, size };
 	struct stat st;
-	const int fd = stat(path, &st) == 0 && S_ISREG(st.st_mode)
-			       ? open(path, O_RDONLY | O_CLOEXEC)
-			       : -1;
+	struct err err;
+
+	*text = '\0';
+	/* The job needs its standard input, and the contents of its pipes. */
+	if (strcmp(path, "-") == 0 || stat(path, &st) || !S_ISREG(st.st_mode))
+		return;
+	/* A script may end with binary data, so the lines before an error
+	 * count. */
+	(void)!textfile_each_line(path, launcher_append_line, &buffer, &err);
+}
+
+void launcher_read_proc(const char *path, char *text, size_t size)
+{
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	memset(text, 0, size);
 	if (fd < 0)

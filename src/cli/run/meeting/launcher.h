@@ -57,8 +57,11 @@ int launcher_check_ranks(const struct launcher *l,
 
 /* Returns "" if the variable is not set. */
 const char *launcher_variable(const char *name);
-/* Reads the beginning of a regular file, or else nothing. */
+/* Reads the first lines of a regular text file (runtime/config/textfile.h), or
+ * else nothing.  Each line is trimmed, and ends with "\n". */
 void launcher_read(const char *path, char *text, size_t size);
+/* Reads the beginning of a file in /proc, and fills the rest with NULs. */
+void launcher_read_proc(const char *path, char *text, size_t size);
 /* Writes the name of a node from a list such as "a,gpu[01-04,07]", or "". */
 void launcher_host(const char *hosts, unsigned node, char *out, size_t size);
 

@@ -16,8 +16,10 @@ enum { SCRIPT_MAX = 65536, HOST_FILE_MAX = 1 << 20 };
 #define NODE_COUNT \
 	"@(--|*.)@(nnodes|@(n|num|number?of)[-_]@(nodes|machines|hosts))"
 #define NODE_COUNT_PHRASE "a count of nodes in the command"
+#define RAY_START         "?(*[ \t/(\"'])ray+([ \t])start[ \t]*"
 #define HOST_LIST         "@(-H|?(-)-host?(s|list))"
 #define HOST_FILE         "?(-)-@(host|machine)file"
+#define MPI_HOST_FILE     "@(-f|*default?hostfile|" HOST_FILE ")"
 
 /* The first rows are those of enum launcher_program.  All but `phrase` and
  * `verb` are patterns. */
@@ -49,6 +51,7 @@ static const struct program {
 	  "@(-q|--@(quiet|module|no_*|force_multi|save_pid|elastic_training|"
 	  "bind_cores_to_rank))",
 	  "@(--num_nodes|" HOST_FILE ")" },
+	{ "`ray start --address`", "?(*/)ray", "start", "", nullptr },
 	{ "a command with NODE_RANK", "NODE_RANK", "", "",
 	  "@(WORLD_SIZE|*num[-_]nodes)" },
 	{ NODE_COUNT_PHRASE, "*", "", "", NODE_COUNT },
@@ -225,6 +228,22 @@ static bool hosts_in_file_are_several(const char *path)
 	return several;
 }
 
+/* Kubeflow gives mpirun its hosts in this way. */
+static bool hosts_by_default_are_several(void)
+{
+	static const char *const variables[] = {
+		"OMPI_MCA_orte_default_hostfile", /* Open MPI 4 */
+		"PRTE_MCA_prte_default_hostfile", /* Open MPI 5 */
+		"HYDRA_HOST_FILE",                /* MPICH */
+		"I_MPI_HYDRA_HOST_FILE",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(variables); i++)
+		if (hosts_in_file_are_several(launcher_variable(variables[i])))
+			return true;
+	return false;
+}
+
 /* Whether a filter such as "a@b:0,2" names the host, followed by one of `ends`.
  */
 static bool deepspeed_filter_has(const char *filter, const char *host,
@@ -281,12 +300,12 @@ static const char *command_value(char *const *args, const char *pattern)
 bool launcher_command_names_hosts(char *const *args)
 {
 	char *hosts = mem_str("");
-	bool several = false;
+	bool several = false, uses_default = args && *args;
 	unsigned values = 0;
 
 	for (; args && *args && !several; args++) {
 		const char *list = command_value(args, HOST_LIST);
-		const char *file = command_value(args, "@(-f|" HOST_FILE ")");
+		const char *file = command_value(args, MPI_HOST_FILE);
 		char *earlier = hosts;
 
 		if (**args == '-')
@@ -295,11 +314,13 @@ bool launcher_command_names_hosts(char *const *args)
 									  : 1;
 		else if (!values--)
 			break;
+		uses_default = uses_default && !list && !file;
 		several = file && hosts_in_file_are_several(file);
 		hosts = mem_printf("%s,%s", earlier, list ? list : "");
 		free(earlier);
 	}
-	several = several || hosts_are_several(hosts, ",");
+	several = several || hosts_are_several(hosts, ",") ||
+		  (uses_default && hosts_by_default_are_several());
 	free(hosts);
 	return several;
 }
@@ -350,10 +371,46 @@ static bool script_starts_nodes(const char *script, const struct program *p)
 	return has_program && has_nodes;
 }
 
+/* Only the options of `ray start` itself count, since a job of one node also
+ * has `ray job submit --address`. */
+static bool script_starts_ray_worker(const char *script)
+{
+	char *copy = mem_str(script), *text = copy, *line, *command;
+	bool found = false;
+
+	for (char *at = copy; (at = strstr(at, "\\\n"));)
+		at[0] = at[1] = ' ';
+	while (!found && (line = strsep(&text, "\n"))) {
+		if (line[strspn(line, " \t")] == '#')
+			continue;
+		while (!found && (command = strsep(&line, ";&|")))
+			found = strstr(command, "--address") &&
+				!strstr(command, "--head") &&
+				command_matches(RAY_START, command);
+	}
+	free(copy);
+	return found;
+}
+
+/* KubeRay puts the command of each pod into that variable. */
+static bool command_starts_ray_worker(char *const *command)
+{
+	const struct launcher_command c =
+		launcher_command_find(PROGRAM_RAY, command);
+
+	return (launcher_command_has(&c, "address") &&
+		!launcher_command_has(&c, "head")) ||
+	       script_starts_ray_worker(
+		       launcher_variable("KUBERAY_GEN_RAY_START_CMD"));
+}
+
 static const char *script_launcher(const char *script)
 {
+	if (script_starts_ray_worker(script))
+		return programs[PROGRAM_RAY].phrase;
 	for (size_t i = 0; i < ARRAY_SIZE(programs); i++)
-		if (script_starts_nodes(script, &programs[i]))
+		if (programs[i].nodes &&
+		    script_starts_nodes(script, &programs[i]))
 			return programs[i].phrase;
 	return NULL;
 }
@@ -384,6 +441,13 @@ const char *launcher_command_guess(char *const *command)
 {
 	const char *found = command_guess_from_scripts(command);
 
+	if (!found && command_starts_ray_worker(command))
+		found = programs[PROGRAM_RAY].phrase;
+	/* mpirun, as the command or as its parent, has shown what it starts. */
+	if (!found && !launcher_command_find(PROGRAM_MPIRUN, command).args &&
+	    !getenv("OMPI_COMM_WORLD_SIZE") && !getenv("PMI_SIZE") &&
+	    hosts_by_default_are_several())
+		found = "the default host file of mpirun";
 	for (; command && *command && !found; command++) {
 		const char *count = command_value(command, NODE_COUNT);
 		const char *file = command_value(command, HOST_FILE);

@@ -7,6 +7,7 @@ enum launcher_program {
 	PROGRAM_FABRIC,     /* fabric run, of Lightning */
 	PROGRAM_MPIRUN,
 	PROGRAM_DEEPSPEED,
+	PROGRAM_RAY, /* ray start */
 };
 
 #define LAUNCHER_VALUE_SIZE 256
@@ -34,12 +35,12 @@ bool launcher_command_has(const struct launcher_command *c, const char *name);
  * Returns 0 if that file cannot be read. */
 unsigned launcher_command_count_hosts(struct launcher_command *c);
 
-/* Whether mpirun's arguments name several hosts, in a list or in a file.
- * `args` may be NULL. */
+/* Whether mpirun's arguments name several hosts, in a list or in a file.  If
+ * they name none, its default host file counts.  `args` may be NULL. */
 bool launcher_command_names_hosts(char *const *args);
 
 /* If the arguments of an unknown program, a shell command or a script in
- * `command` seem to start a job of several nodes, returns a phrase such as
- * "a torchrun command".  Otherwise returns NULL.  This is a guess, for a
+ * `command` seem to start or join a job of several nodes, returns a phrase such
+ * as "a torchrun command".  Otherwise returns NULL.  This is a guess, for a
  * warning. */
 const char *launcher_command_guess(char *const *command);

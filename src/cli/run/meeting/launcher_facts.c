@@ -3,11 +3,14 @@
 
 #include <ctype.h>
 #include <fnmatch.h>
+#include <jansson.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "cli/run/meeting/launcher.h"
 #include "cli/run/meeting/launcher_command.h"
 #include "cli/run/meeting/slurm.h"
@@ -15,6 +18,8 @@
 #include "runtime/network/address.h"
 
 #define FACT(field, ...) snprintf(field, sizeof(field), __VA_ARGS__)
+
+/* ---- launchers that start each rank ---- */
 
 /* Returns false, and changes nothing, unless both variables are set. */
 static bool facts_take(struct launcher_facts *f, const char *name,
@@ -77,7 +82,7 @@ static bool facts_of_mpich(struct launcher_facts *f)
 	for (pid_t pid = getppid(); pid > 0 && !at;
 	     pid = processes_parent(pid)) {
 		snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
-		launcher_read(path, text, sizeof(text));
+		launcher_read_proc(path, text, sizeof(text));
 		if (strstr(text, "hydra_pmi_proxy"))
 			at = memmem(text, sizeof(text) - 1, flag, sizeof(flag));
 	}
@@ -121,6 +126,131 @@ static bool facts_of_skypilot(struct launcher_facts *f)
 	f->job_is_global = *f->job;
 	return true;
 }
+
+/* ---- platforms that start one task on each node ---- */
+
+/* A job of one node gives no rank or host, since it may be an element of an
+ * indexed Job.  `first` is HOST or HOST:PORT.  A negative `rank` is unknown. */
+static bool facts_take_node(struct launcher_facts *f, const char *name,
+			    long rank, long nodes, const char *first)
+{
+	struct address a;
+
+	if (nodes < 1)
+		return false;
+	f->name = name;
+	FACT(f->size, "%ld", nodes);
+	if (nodes == 1)
+		return true;
+	f->yields_to_options = true;
+	if (rank >= 0)
+		FACT(f->rank, "%ld", rank);
+	if (*first && !address_parse(&a, first, nullptr)) {
+		FACT(f->host, "%s", a.host);
+		FACT(f->job, ".%d", a.port == ADDRESS_NO_PORT ? 0 : a.port);
+	}
+	return true;
+}
+
+/* Returns -1 unless the variable holds a small number. */
+static long facts_number(const char *variable)
+{
+	const char *text = launcher_variable(variable);
+	char *end;
+	const long n = strtol(text, &end, 10);
+
+	return isdigit((unsigned char)*text) && !*end && n <= INT_MAX ? n : -1;
+}
+
+/* Kubeflow Trainer sets these variables.  Its predecessor, the Training
+ * Operator, gives them no prefix. */
+static bool facts_of_jax(struct launcher_facts *f)
+{
+	if (*launcher_variable("JAX_PROCESS_ID"))
+		return facts_take_node(
+			f, "JAX", facts_number("JAX_PROCESS_ID"),
+			facts_number("JAX_NUM_PROCESSES"),
+			launcher_variable("JAX_COORDINATOR_ADDRESS"));
+	return *launcher_variable("PROCESS_ID") &&
+	       *launcher_variable("COORDINATOR_ADDRESS") &&
+	       facts_take_node(f, "JAX", facts_number("PROCESS_ID"),
+			       facts_number("NUM_PROCESSES"),
+			       launcher_variable("COORDINATOR_ADDRESS"));
+}
+
+/* The TPU variables describe one slice.  A job may have several equal ones. */
+static bool facts_of_tpu(struct launcher_facts *f)
+{
+	const char *list = launcher_variable("TPU_WORKER_HOSTNAMES");
+	const long slices = facts_number("MEGASCALE_NUM_SLICES");
+	const long slice = facts_number("MEGASCALE_SLICE_ID");
+	const long worker = facts_number("TPU_WORKER_ID");
+	char first[sizeof(f->host)] = "";
+	long hosts = 0;
+
+	for (char *host; (host = address_list_next(&list)); free(host))
+		if (hosts++ == 0)
+			FACT(first, "%s", host);
+	if (slices < 2)
+		return facts_take_node(f, "the TPU slice", worker, hosts,
+				       first);
+	hosts = hosts ? hosts : 1;
+	return facts_take_node(
+		f, "the TPU slice",
+		worker < 0 || slice < 0 ? -1 : slice * hosts + worker,
+		slices * hosts,
+		launcher_variable("MEGASCALE_COORDINATOR_ADDRESS"));
+}
+
+/* SageMaker writes this file for every training job.  The variables SM_* exist
+ * only below its training toolkit.  Returns NULL if there is no such job. */
+static json_t *facts_sagemaker_resources(void)
+{
+	constexpr size_t size = 1 << 20;
+	const char *dir = getenv("SM_INPUT_CONFIG_DIR");
+	json_t *hosts = json_loads(launcher_variable("SM_HOSTS"), 0, nullptr);
+
+	if (hosts)
+		return json_pack("{s:o, s:s*}", "hosts", hosts, "current_host",
+				 getenv("SM_CURRENT_HOST"));
+
+	char *path = mem_printf("%s/resourceconfig.json",
+				dir ? dir : "/opt/ml/input/config");
+	char *text = mem_alloc(size);
+
+	launcher_read(path, text, size);
+
+	json_t *resources = json_loads(text, 0, nullptr);
+
+	free(text);
+	free(path);
+	return resources;
+}
+
+static bool facts_of_sagemaker(struct launcher_facts *f)
+{
+	json_t *resources = facts_sagemaker_resources();
+	const json_t *hosts = json_object_get(resources, "hosts");
+	const json_t *own = json_object_get(resources, "current_host");
+	const char *first = json_string_value(json_array_get(hosts, 0));
+	const long nodes = (long)json_array_size(hosts);
+	long rank = nodes - 1;
+
+	while (rank >= 0 &&
+	       !json_equal(json_array_get(hosts, (size_t)rank), own))
+		rank--;
+
+	const bool found =
+		first && facts_take_node(f, "SageMaker", rank, nodes, first);
+
+	/* Every job has the same host names. */
+	if (found && nodes > 1)
+		FACT(f->job, "%s", launcher_variable("TRAINING_JOB_NAME"));
+	json_decref(resources);
+	return found;
+}
+
+/* ---- launchers that are the job's command ---- */
 
 static void facts_take_endpoint(struct launcher_facts *f,
 				struct launcher_command *c)
@@ -338,7 +468,8 @@ static bool facts_of_any(struct launcher_facts *f, char *const *command)
 	       facts_of_mpich(f) || (!is_single && facts_of_slurm(f)) ||
 	       facts_of_skypilot(f) || facts_of_torchrun_node(f, &torchrun) ||
 	       facts_of_command_or_environment(f, command) ||
-	       facts_of_lightning(f, command) || facts_of_slurm(f);
+	       facts_of_lightning(f, command) || facts_of_jax(f) ||
+	       facts_of_tpu(f) || facts_of_sagemaker(f) || facts_of_slurm(f);
 }
 
 /* Each of these programs defaults to one node. */
@@ -406,7 +537,10 @@ static bool facts_of_larger_job(struct launcher_facts *f, char *const *command,
 		facts_exceed(f, tasks)) ||
 	       (facts_of_accelerate(f, command) && facts_exceed(f, tasks)) ||
 	       (facts_of_fabric(f, command) && facts_exceed(f, tasks)) ||
-	       (facts_of_deepspeed(f, command) && facts_exceed(f, tasks));
+	       (facts_of_deepspeed(f, command) && facts_exceed(f, tasks)) ||
+	       (facts_of_jax(f) && facts_exceed(f, tasks)) ||
+	       (facts_of_tpu(f) && facts_exceed(f, tasks)) ||
+	       (facts_of_sagemaker(f) && facts_exceed(f, tasks));
 }
 
 /* WORLD_SIZE may count the processes that one task will start, so torchrun's

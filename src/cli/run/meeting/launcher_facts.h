@@ -17,7 +17,7 @@ struct launcher_facts {
 	 * same, and `host` may have any. */
 	bool ignores_rank;
 	/* With both --meet and --size, `rank` and `job` do not count.  Such
-	 * jobs ran with release 0.8.0, which did not know this launcher. */
+	 * jobs ran with a release that did not know this launcher. */
 	bool yields_to_options;
 	const char *size_advice; /* NULL unless `size` may be too large */
 };

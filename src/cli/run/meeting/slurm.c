@@ -39,13 +39,13 @@ static bool slurm_find_step(long long job, char step[32])
 	snprintf(start, sizeof(start), "slurmstepd: [%lld.", job);
 	for (pid_t pid = getppid(); pid > 0; pid = processes_parent(pid)) {
 		snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
-		launcher_read(path, text, sizeof(text));
+		launcher_read_proc(path, text, sizeof(text));
 		if (strncmp(text, start, strlen(start)) == 0)
 			return sscanf(text + strlen(start), "%31[a-z0-9]",
 				      step) == 1;
 	}
 	snprintf(start, sizeof(start), "/job_%lld/step_", job);
-	launcher_read("/proc/self/cgroup", text, sizeof(text));
+	launcher_read_proc("/proc/self/cgroup", text, sizeof(text));
 	at = strstr(text, start);
 	return at && sscanf(at + strlen(start), "%31[a-z0-9]", step) == 1;
 }
