@@ -1,5 +1,5 @@
 AC_PREREQ([2.71])
-AC_INIT([acached], [0.10.0])
+AC_INIT([acached], [0.11.0])
 AC_CONFIG_SRCDIR([src/main.c])
 AC_CONFIG_AUX_DIR([contrib/build-aux])
 AC_CONFIG_MACRO_DIRS([contrib/m4])

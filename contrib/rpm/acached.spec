@@ -10,7 +10,7 @@
 %{!?python3_sitelib:%global python3_sitelib %{_prefix}/lib/python3/dist-packages}
 
 Name:           acached
-Version:        0.10.0
+Version:        0.11.0
 Release:        1%{?dist}
 Summary:        Distributed cache between training jobs and their storage
 License:        Apache-2.0
@@ -138,6 +138,9 @@ fi
 %{python3_sitelib}/acached-%{version}.dist-info
 
 %changelog
+* Sun Jan 10 2027 acached maintainers - 0.11.0-1
+- Release 0.11.0.
+
 * Tue Jan 05 2027 acached maintainers - 0.10.0-1
 - Release 0.10.0.
 

@@ -17,4 +17,4 @@ from ._mount import Mount, MountError, mount, unmount
 
 __all__ = ["Cluster", "File", "Mount", "MountError", "Stat", "mount",
            "unmount"]
-__version__ = "0.10.0"
+__version__ = "0.11.0"
