@@ -2,13 +2,16 @@
 """Creates and unpacks state directories written by released versions, to test
 that later versions can open them.
 
-    released.py PROGRAM NAME
+    released.py PROGRAM NAME [OLDER]
 
 creates tests/state/NAME.tar.xz using the binary of a release.  The archive has
 one state directory after a clean stop and one after kill -9.  Each contains a
 checkpoint followed by journal entries, fully cached files, and one partly
 cached file.  The storage no longer exists, so every byte that a test reads must
 come from the state directory.
+
+If the binary OLDER is given, it creates the cluster, which then keeps that
+release's format.  NAME then ends with that format, as in fec39f79_11.
 
 The state records the host's name and the binary's path, so run these scripts
 with an installed binary, and with `unshare --uts` under another host name.
@@ -28,14 +31,18 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
+PREVIOUS, PREVIOUS_VERSION = "fec39f79", "0.10.0"
+PREVIOUS_11 = PREVIOUS + "_11"  # its state if it was never finalized
 RELEASE_0_9 = "a4345bb1"  # the last release with format 11
-PREVIOUS = RELEASE_0_9
 RELEASE_0_8 = "d5188cf6"  # the last release with format 10; only its state
 NEWEST_FORMAT = 12
 FINALIZED = "format 12: finalized; masters of 0.9.0 cannot read it\n"
 FINALIZED_IN_LOG = "to=0.9.0 format=12"
-# contrib/install-deps builds PREVIOUS here.  No test runs an older release.
+# contrib/install-deps builds PREVIOUS here.  Nothing builds an older release.
 INSTALLED = pathlib.Path("/opt/acached-servers/previous_release")
+PROGRAM_0_9 = os.environ.get("ACACHED_0_9")
+# The releases of old workers.  A skip for a missing binary would fail --strict.
+WORKERS = [PREVIOUS] + [RELEASE_0_9] * bool(PROGRAM_0_9)
 XATTRS = "--xattrs", "--xattrs-include=user.*"  # The pool has checksums there.
 KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
@@ -91,6 +98,8 @@ def installed(commit):
 
 def program(commit):
     """Builds a release once.  Returns (its binary, "") or (None, a reason)."""
+    if commit == RELEASE_0_9 and PROGRAM_0_9:
+        return PROGRAM_0_9, ""
     assert commit == PREVIOUS, "older releases have samples in tests/state"
     if found := installed(commit):
         return found, ""
@@ -141,6 +150,19 @@ def install_state(cluster, name, how="killed"):
     write_key(cluster.key)
 
 
+def install_format_11(cluster):
+    """Gives a cluster an empty namespace that was never finalized."""
+    install_state(cluster, RELEASE_0_9 + "-empty", "stopped")
+
+
+def create_with(older, cluster, start):
+    """Lets the binary `older` create the cluster, by calling `start`."""
+    program, cluster.program = cluster.program, older
+    start()
+    cluster.stop(120)
+    cluster.program = program
+
+
 def assert_same(old, new, where=""):
     """Asserts that every field the release printed is still there, with the
     same value."""
@@ -153,6 +175,11 @@ def assert_same(old, new, where=""):
             assert_same(one, other, where)
     else:
         assert old == new, (where, old, new)
+
+
+def format_of(name):
+    """The format in which the current build serves a sample's cluster."""
+    return NEWEST_FORMAT if name == PREVIOUS else 11
 
 
 def fill_bucket(server, bucket, sizes):
@@ -226,7 +253,7 @@ def use(cluster, endpoint):
                          cluster.fs("ls", "/s3/" + name).stdout)
 
 
-def keep(program, top, how):
+def keep(program, top, how, older=None):
     """Leaves the state in top/kept/HOW."""
     server = rgw.Rgw(str(top / ("ceph-" + how))).start()
     cluster = acached.Cluster(str(top / how), program)
@@ -234,6 +261,8 @@ def keep(program, top, how):
         fill_bucket(server, "released", {**FILES, PARTLY: PARTLY_SIZE})
         cluster.key = str(top / how / "key")
         write_key(cluster.key)
+        if older:
+            create_with(older, cluster, cluster.start)
         cluster.start("--set", "worker.capacity=1G")
         use(cluster, server.endpoint)
         cluster.stop() if how == "stopped" else cluster.kill_tree()
@@ -255,12 +284,13 @@ def pack(kept, name):
 
 def main(usage, keep_state, suffix=""):
     """Archives the states that `keep_state` leaves, as keep() does."""
-    if len(sys.argv) != 3:
+    if len(sys.argv) not in (3, 4):
         sys.exit(usage)
     with tempfile.TemporaryDirectory(prefix="released-") as directory:
         top = pathlib.Path(directory)
         for how in ("stopped", "killed"):
-            keep_state(os.path.abspath(sys.argv[1]), top, how)
+            keep_state(os.path.abspath(sys.argv[1]), top, how,
+                       *map(os.path.abspath, sys.argv[3:]))
         pack(top / "kept", sys.argv[2] + suffix)
 
 

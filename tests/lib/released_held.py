@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Creates the state of a released cluster that uses the features of 0.4.0.
 
-    released_held.py PROGRAM NAME
+    released_held.py PROGRAM NAME [OLDER]
 
 creates tests/state/NAME-held.tar.xz using the binary of a release.  The archive
 has a master and a host, after a clean stop and after kill -9.  The cluster has
@@ -114,7 +114,6 @@ def use(site, proxy, mock, how):
     """After a stop, everything is in the checkpoint; after a kill, most of it
     is only in the journal."""
     cluster = site.cluster
-    released.write_key(cluster.key)
     site.start()
     cluster.mount_s3("/s3", BUCKET, proxy.endpoint, "--writable")
     cluster.mount_s3("/gone", BUCKET, proxy.endpoint)
@@ -139,7 +138,7 @@ def use(site, proxy, mock, how):
         released.make_checkpoint(cluster)
 
 
-def keep(program, top, how):
+def keep(program, top, how, older=None):
     """Leaves the state in top/kept/HOW."""
     kept = top / "kept" / how
     kept.mkdir(parents=True)
@@ -150,6 +149,9 @@ def keep(program, top, how):
         fill_bucket(server)
         fill_hub(mock)
         site = Site(cluster, kept)
+        released.write_key(cluster.key)
+        if older:
+            released.create_with(older, cluster, site.start)
         use(site, proxy, mock, how)
         (kept / "described.json").write_text(json.dumps(site.described()))
         cluster.stop(120) if how == "stopped" else cluster.kill_tree()

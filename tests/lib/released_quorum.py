@@ -2,7 +2,7 @@
 """Creates and unpacks the state of a released cluster of three masters and a
 worker that has accepted writes, to test upgrades.
 
-    released_quorum.py PROGRAM NAME
+    released_quorum.py PROGRAM NAME [OLDER]
 
 creates tests/state/NAME-quorum.tar.xz using the binary of a release.  The
 archive has the state directories after a clean stop and after kill -9, and a
@@ -126,7 +126,7 @@ def write(site, server):
     os.setxattr(site.top / "new/small", "user.label", b"cat")
 
 
-def keep(program, top, how):
+def keep(program, top, how, older=None):
     """Leaves the state in top/kept/HOW."""
     kept = top / "kept" / how
     kept.mkdir(parents=True)
@@ -135,8 +135,12 @@ def keep(program, top, how):
     try:
         fill_bucket(server)
         site = Site(cluster)
-        site.masters.start_all()
-        site.start_others()
+        if older:
+            released.create_with(older, cluster, site.masters.start_all)
+            site.start_again()
+        else:
+            site.masters.start_all()
+            site.start_others()
         write(site, server)
         (kept / "described.json").write_text(json.dumps(site.described()))
         site.run("admin", "backup", kept / "backup")

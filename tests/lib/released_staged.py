@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Creates the state of a released cluster that uses the features of 0.5.0.
 
-    released_staged.py PROGRAM NAME
+    released_staged.py PROGRAM NAME [OLDER]
 
 creates tests/state/NAME-staged.tar.xz using the binary of a release.  The
 archive has one state directory after a clean stop and one after kill -9.  The
@@ -74,7 +74,7 @@ def assert_files(cluster):
         assert same, name
 
 
-def keep(program, top, how):
+def keep(program, top, how, older=None):
     """Leaves the state in top/kept/HOW.  After a stop, the step is in the
     checkpoint; after a kill, it is only in the journal."""
     server = rgw.Rgw(str(top / ("ceph-" + how))).start()
@@ -84,6 +84,8 @@ def keep(program, top, how):
         s3 = released.fill_bucket(server, BUCKET, {})
         cluster.key = str(top / how / "key")
         released.write_key(cluster.key)
+        if older:
+            released.create_with(older, cluster, cluster.start)
         cluster.start("--set", "worker.capacity=1G", "-o", "writable")
         stage_a_step(cluster, s3, BUCKET, proxy)
         assert_files(cluster)

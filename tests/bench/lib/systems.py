@@ -28,7 +28,7 @@ from world import Problem, remove
 
 TICKS = os.sysconf("SC_CLK_TCK")
 READY_S = 30
-RELEASE = "0.9.0"  # the baseline, if $PATH has it as acached-RELEASE
+RELEASE = "0.10.0"  # the baseline, if $PATH has it as acached-RELEASE
 # Whatever is measured looks for neither keys nor S3 beyond this machine.
 LOCAL = {"AWS_EC2_METADATA_DISABLED": "true",
          "AWS_ENDPOINT_URL": "http://127.0.0.1:1"}

@@ -162,14 +162,12 @@ def old():
     return program or pytest.skip(why)
 
 
-def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, old):
+def test_an_older_release_keeps_leftovers_for_their_job(job, s3, old):
     before = interrupt(job, s3, SAVE)
     element(job, 1).run("cat in/f")
-    current, job.program = job.program, old
-    for n in 1, 0:
-        assert element(job, n).run("cat in/f") == "other\n"
+    job.program = old
+    assert element(job, 1).run("cat in/f") == "other\n"
     assert s3.files() == before
-    job.program = current
     assert_resumes(job)
 
 

@@ -36,7 +36,7 @@ def directory_times(cluster):
 def test_there_is_state_of_a_release():
     assert released.names() == ["080668f", "465326dc", "5f0e67af", "8b01c33d",
                                 "a02107b", "a4345bb1", "b4a727e6", "d5188cf6",
-                                "e00690f1"]
+                                "e00690f1", "fec39f79", "fec39f79_11"]
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])

@@ -19,10 +19,9 @@ import released_run
 from released import stored
 
 RELEASES = ["b4a727e6", "e00690f1", "5f0e67af", "465326dc", "d5188cf6",
-            "a4345bb1"]
+            "a4345bb1", "fec39f79"]
 
-pytestmark = [pytest.mark.parametrize("how", ["stopped", "killed"]),
-              pytest.mark.parametrize("release", RELEASES)]
+pytestmark = pytest.mark.parametrize("how", ["stopped", "killed"])
 
 
 def contents(sizes, prefix=""):
@@ -63,6 +62,7 @@ def assert_the_manifest_is_read(site):
             assert path.read_bytes() == content, path
 
 
+@pytest.mark.parametrize("release", [*RELEASES, "fec39f79_11"])
 def test_a_cluster_with_held_changes_opens_without_loss(
         cluster, rgw, release, how):
     top = pathlib.Path(cluster.dir, "kept")
@@ -82,7 +82,8 @@ def test_a_cluster_with_held_changes_opens_without_loss(
     assert stored(s3, kept.BUCKET, kept.UNPERSISTED) == {
         kept.UNPERSISTED: kept.CACHED["s3/" + kept.UNPERSISTED]}
 
-    assert cluster.admin_json("upgrade")["format"] == 11
+    assert cluster.admin_json("upgrade")["format"] == \
+        released.format_of(release)
     assert cluster.admin_json("upgrade finalize")["format"] == \
         released.NEWEST_FORMAT
     run, before = site.top / "s3/run", contents(kept.STORED, "run/")
@@ -98,6 +99,7 @@ def test_a_cluster_with_held_changes_opens_without_loss(
 
 
 @pytest.mark.root
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_run_persists_what_a_released_run_has_left(
         cluster, rgw, release, how):
     top = pathlib.Path(cluster.dir, "kept")

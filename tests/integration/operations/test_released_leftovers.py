@@ -1,8 +1,7 @@
 """The leftovers of every release are judged by what that release has logged
 (doc/guides/leftover-writes.md), and its cached files give hits.
 
-Release 0.9.0 gives the same results.  tests/lib/released_leftovers.py creates
-the state."""
+tests/lib/released_leftovers.py creates the state."""
 
 import re
 import shutil
@@ -20,7 +19,8 @@ pytestmark = pytest.mark.root
 full = pytest.mark.full
 
 COMMITS = {"0.4.0": "b4a727e6", "0.5.0": "e00690f1", "0.6.0": "5f0e67af",
-           "0.7.0": "465326dc", "0.8.0": "d5188cf6", "0.9.0": "a4345bb1"}
+           "0.7.0": "465326dc", "0.8.0": "d5188cf6", "0.9.0": "a4345bb1",
+           "0.10.0": "fec39f79"}
 WARNING = "another writer has added, changed or removed"
 SAVED = {"added/model": "added", "first/model": "best/model",
          "last/exclusive": "exclusive", "last/extra": "extra",
@@ -93,7 +93,8 @@ def assert_set_aside(node, before, contents):
     ("0.4.0 0.5.0", "-stale", {}),
     # These did not log what else a directory had.
     ("0.4.0 0.5.0 0.6.0", "+last/other", {"last/other": "other"}),
-    ci=[("0.4.0", ""), ("0.5.0", "<last/exclusive"), ("0.9.0", "")])
+    ci=[("0.4.0", ""), ("0.5.0", "<last/exclusive"), ("0.9.0", ""),
+        ("0.10.0", "")])
 def test_a_released_save_is_stored(node, release, change, more):
     restore(node, release, kept.save, change)
     assert_applied(node, SAVED | more)
@@ -125,17 +126,18 @@ def test_the_old_format_outlasts_a_kill_after_the_migration(node, release):
     "release, change",
     (" ".join(COMMITS), "+last/model"),
     ("0.4.0 0.5.0", "+old/model"),
-    ("0.6.0 0.9.0", "<last/model"),
-    ("0.6.0 0.9.0", "<last/exclusive"),
-    ("0.6.0 0.9.0", "-stale"),
-    ("0.7.0 0.8.0 0.9.0", "+last/other"),
-    ci=[("0.5.0", "+last/model"), ("0.6.0", "<last/model")])
+    ("0.6.0 0.9.0 0.10.0", "<last/model"),
+    ("0.6.0 0.9.0 0.10.0", "<last/exclusive"),
+    ("0.6.0 0.9.0 0.10.0", "-stale"),
+    ("0.7.0 0.8.0 0.9.0 0.10.0", "+last/other"),
+    ci=[("0.5.0", "+last/model"), ("0.6.0", "<last/model"),
+        ("0.10.0", "<last/model")])
 def test_a_released_save_is_set_aside(node, release, change):
     assert_set_aside(node, restore(node, release, kept.save, change),
                      ["added", "exclusive", "extra", "new"])
 
 
-@cases("release", ("0.4.0 0.5.0 0.6.0 0.9.0",), ci=[("0.5.0",)])
+@cases("release", ("0.4.0 0.5.0 0.6.0 0.9.0 0.10.0",), ci=[("0.5.0",)])
 def test_an_unrecorded_copy_of_a_release_is_not_another_writers(node, release):
     """Releases before 0.6.0 did not tag the copies of a directory's move."""
     assert restore(node, release, kept.swap)["last/model"] == "next/model"
@@ -146,9 +148,9 @@ def test_an_unrecorded_copy_of_a_release_is_not_another_writers(node, release):
 @cases(
     "release, change, is_applied",
     ("0.4.0 0.5.0", "-2/model", True),
-    ("0.6.0 0.8.0 0.9.0", "-2/model", False),
+    ("0.6.0 0.8.0 0.9.0 0.10.0", "-2/model", False),
     ("0.5.0 0.6.0", "+4/model", True),
-    ("0.8.0 0.9.0", "+4/model", False),
+    ("0.8.0 0.9.0 0.10.0", "+4/model", False),
     ci=[("0.6.0", "+4/model")])
 def test_a_released_job_has_continued_elsewhere(node, release, change,
                                                 is_applied):

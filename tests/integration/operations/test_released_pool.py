@@ -11,7 +11,8 @@ import released
 import released_pool as kept
 import released_run
 
-pytestmark = pytest.mark.parametrize("release", ["d5188cf6", "a4345bb1"])
+pytestmark = pytest.mark.parametrize("release", ["d5188cf6", "a4345bb1",
+                                                 "fec39f79"])
 
 
 def contents(sizes):

@@ -1,6 +1,6 @@
 """The current build opens the state and the backup of a cluster that ran a
 released version and had files written to it.  Nothing is lost, and the
-format is 11 until the upgrade is finalized.
+format rises above 11 only when the upgrade is finalized.
 
 tests/lib/released_quorum.py creates the state."""
 
@@ -11,10 +11,10 @@ import pytest
 
 import acached
 import released_quorum as kept
-from released import NEWEST_FORMAT, assert_same
+from released import NEWEST_FORMAT, assert_same, format_of
 
 RELEASES = ["080668f", "8b01c33d", "b4a727e6", "e00690f1", "5f0e67af",
-            "465326dc", "d5188cf6", "a4345bb1"]
+            "465326dc", "d5188cf6", "a4345bb1", "fec39f79_11", "fec39f79"]
 
 pytestmark = pytest.mark.parametrize("release", RELEASES)
 
@@ -59,7 +59,7 @@ def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how,
     with open(site.top / "exclusive", "xb") as f:
         f.write(b"ordinary writes keep the format")
     site.run("fs", "persist", "/s3/exclusive")
-    assert site.json("admin", "upgrade")["format"] == 11
+    assert site.json("admin", "upgrade")["format"] == format_of(release)
     assert site.json("admin", "upgrade", "finalize")["format"] == NEWEST_FORMAT
     (site.top / "exclusive").unlink()
     site.run("admin", "fsck")

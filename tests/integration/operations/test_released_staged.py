@@ -22,7 +22,12 @@ import s3proxy
     ("465326dc", "killed", False),
     pytest.param("d5188cf6", "stopped", False, marks=pytest.mark.full),
     ("d5188cf6", "killed", False),
-    ("a4345bb1", "stopped", True), ("a4345bb1", "killed", False)])
+    pytest.param("a4345bb1", "stopped", True, marks=pytest.mark.full),
+    ("a4345bb1", "killed", False),
+    ("fec39f79_11", "stopped", True),
+    pytest.param("fec39f79_11", "killed", False, marks=pytest.mark.full),
+    pytest.param("fec39f79", "stopped", False, marks=pytest.mark.full),
+    ("fec39f79", "killed", False)])
 def test_a_released_step_is_published_in_order(cluster, rgw, release, how,
                                                finalize):
     released.install_state(cluster, release + kept.SUFFIX, how)

@@ -16,7 +16,7 @@ BUCKET = released_run.BUCKET
 
 @pytest.mark.root
 @pytest.mark.parametrize("release", ["5f0e67af", "465326dc", "d5188cf6",
-                                     "a4345bb1"])
+                                     "a4345bb1", "fec39f79"])
 @pytest.mark.parametrize("how, is_changed", [
     ("killed", False), ("killed", True),
     pytest.param("stopped", False, marks=pytest.mark.full)])

@@ -230,10 +230,15 @@ def test_a_change_long_before_is_no_conflict(site):
                          "was-file": "3\n"})
 
 
+@pytest.fixture(params=released.WORKERS)
+def release(request):
+    return request.param
+
+
 @pytest.fixture
-def mixed(cluster, workdir):
-    """A finalized cluster whose only worker runs the previous release."""
-    old, why = released.program(released.PREVIOUS)
+def mixed(cluster, workdir, release):
+    """A finalized cluster whose only worker runs an older release."""
+    old, why = released.program(release)
     if not old:
         pytest.skip(why)
     new, cluster.program = cluster.program, old
@@ -249,13 +254,16 @@ def mixed(cluster, workdir):
     return site
 
 
-def add_the_missing_worker(cluster):
+def add_the_missing_worker(cluster, release):
+    """The changes wait if the old worker cannot check their conditions."""
+    if release != released.RELEASE_0_9:
+        return
     wait_for("the old worker is reported", lambda: "runs an older release"
              in cluster.admin("report").stdout)
     cluster.worker_node("new")
 
 
-def test_an_old_worker_changes_no_link(cluster, mixed):
+def test_an_old_worker_replaces_no_later_object(cluster, mixed, release):
     """It has the only copy of the file that replaces a link."""
     mixed.link("replaced", "first")
     at = pathlib.Path(cluster.fuse_node("f", "-o", "writable").at("m"))
@@ -264,18 +272,18 @@ def test_an_old_worker_changes_no_link(cluster, mixed):
     (at / "new").symlink_to("ours")
     (at / "tmp").write_text("file")
     (at / "tmp").rename(at / "replaced")
-    add_the_missing_worker(cluster)
+    add_the_missing_worker(cluster, release)
     cluster.fs("persist", "/m")
     assert_stored(mixed, {"new": THEIRS, "new.conflict": "-> ours",
                           "replaced": "file"})
 
 
-def test_an_old_worker_removes_no_tree(cluster, mixed):
+def test_an_old_worker_removes_no_later_file(cluster, mixed, release):
     (mixed.top / "tree").mkdir()
     mixed.put("tree/seen")
     cluster.fs("ls", "/m/tree")
     mixed.put("tree/later")
     cluster.fs("rm", "-R", "/m/tree")
-    add_the_missing_worker(cluster)
+    add_the_missing_worker(cluster, release)
     cluster.fs("persist", "/m")
     assert os.listdir(mixed.top / "tree") == ["later"]

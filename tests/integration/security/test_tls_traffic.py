@@ -155,7 +155,7 @@ def test_two_releases_connect_in_both_directions(cluster, previous, tree,
 def test_tls_stays_required_after_a_rollback(cluster, previous):
     with running(cluster, previous):
         master = cluster.master_node()
-    assert not cluster.admin_json("tls")["required"]
+    assert cluster.admin_json("tls")["required"]
 
     master.kill()
     cluster.master = master.restart().ready["master"]

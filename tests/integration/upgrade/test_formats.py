@@ -13,6 +13,7 @@ import released_quorum
 
 NEWEST = released.NEWEST_FORMAT
 BY_COMMAND = "an administrator ran `admin upgrade finalize`"
+IN_FORMAT_11 = released.RELEASE_0_9, released.PREVIOUS_11
 MIGRATED = 11, "the leader has migrated an older format"
 
 
@@ -39,7 +40,10 @@ def assert_traces(cluster, *expected):
         "format=%d because %s" % e for e in expected]
 
 
-def test_a_new_cluster_needs_no_finalizing(cluster):
+@pytest.mark.parametrize("release", [None, released.PREVIOUS])
+def test_a_new_cluster_needs_no_finalizing(cluster, release):
+    if release:
+        released.install_state(cluster, release)
     cluster.start(mountpoint=False)
     assert cluster.admin_json("upgrade")["format"] == NEWEST
     assert doctor(cluster)["found"] == "finalized"
@@ -49,7 +53,7 @@ def test_a_new_cluster_needs_no_finalizing(cluster):
 
 @pytest.mark.parametrize("release", [
     "a02107b", "080668f", "8b01c33d", "b4a727e6", "e00690f1", "5f0e67af",
-    released.RELEASE_0_8, released.PREVIOUS])
+    released.RELEASE_0_8, *IN_FORMAT_11])
 def test_a_leader_migrates_to_format_11_and_no_further(cluster, release):
     released.install_state(cluster, release)
     cluster.start(mountpoint=False)
@@ -70,7 +74,7 @@ def test_a_leader_migrates_to_format_11_and_no_further(cluster, release):
                      cluster.log_text())
     cluster.stop()
     cluster.start(mountpoint=False)  # It applies the same records again.
-    assert_traces(cluster, *[MIGRATED] * (release != released.PREVIOUS),
+    assert_traces(cluster, *[MIGRATED] * (release not in IN_FORMAT_11),
                   (NEWEST, BY_COMMAND))
 
 

@@ -10,13 +10,13 @@ import pytest
 
 import acached
 import released
+import released_quorum
 import released_staged
 from fuse_counters import settle
-from handover import Installed, Jobs, binaries, hand_over
+from handover import Installed, Jobs, hand_over
 from open_files import committed, open_files, start_for_open_files
-from quorum import Masters
 
-VERSION, FORMAT = "0.9.0", 11
+VERSION = released.PREVIOUS_VERSION
 
 
 @pytest.fixture
@@ -59,6 +59,8 @@ def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
         return [e for e in bucket.proxy.log("put")
                 if released_staged.STAGED in e[1] and "partNumber" in e[1]]
 
+    if direction == "finalize":
+        released.install_format_11(cluster)
     cluster.start("-o", "writable")
     if direction == "rollback":
         hand_over(cluster, installed, cluster.program)
@@ -87,18 +89,17 @@ def test_a_release_takes_over_a_mountpoint_of_this_one(cluster, installed, old):
     assert committed(cluster, "log") == b"kept"
 
 
-def test_a_cluster_that_was_never_finalized_is_migrated(cluster, installed,
-                                                        old):
-    """Release 0.9.0 runs it in the format of 0.5.0."""
+def test_a_cluster_that_was_never_finalized_keeps_its_format(cluster, installed,
+                                                             old):
+    """The last release has migrated it from the format of 0.5.0."""
     released.install_state(cluster, "e00690f1")
     cluster.start("-o", "writable")
-    assert cluster.admin_json("upgrade")["format"] == 8
-    assert "migrates it to format 11" in cluster.admin("upgrade").stdout
+    assert cluster.admin_json("upgrade")["format"] == 11
     with open(cluster.at("log"), "wb", 0) as log:
         for program in cluster.program, old:
             log.write(b"before ")
             hand_over(cluster, installed, program)
-            assert cluster.admin_json("upgrade")["format"] == FORMAT
+            assert cluster.admin_json("upgrade")["format"] == 11
         log.write(b"after")
     assert committed(cluster, "log") == b"before before after"
     cluster.admin("fsck")
@@ -116,6 +117,7 @@ def test_a_later_object_is_protected_once_finalized(
         return {key.partition("-")[0]: data for key, data in
                 released.stored(bucket.s3, bucket.name).items()}
 
+    released.install_format_11(cluster)
     cluster.start("-o", "writable,write_type=must_cache")
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
     hand_over(cluster, installed, cluster.program)
@@ -127,6 +129,10 @@ def test_a_later_object_is_protected_once_finalized(
     cluster.admin("upgrade finalize")
     save_before_another_writer("b")
     assert persisted() == {"a": b"ours", "b": b"theirs", "b.conflict": b"ours"}
+    save_before_another_writer("c")
+    hand_over(cluster, installed, old)
+    assert persisted().items() >= {("c", b"theirs"), ("c.conflict", b"ours")}
+    cluster.admin("fsck")
 
 
 def make_data_set(cluster):
@@ -153,6 +159,7 @@ def test_pins_change_only_once_finalized(cluster, installed, old):
     capacity = make_data_set(cluster)
     os.mkdir(os.path.join(cluster.storage, "hole"))
     pathlib.Path(cluster.storage, "hole/file").touch()
+    released.install_format_11(cluster)
     cluster.start("--set", capacity)
     cluster.fs("mount", "/data", "file://" + cluster.storage)
     hand_over(cluster, installed, cluster.program)
@@ -171,8 +178,9 @@ def test_pins_change_only_once_finalized(cluster, installed, old):
     assert cluster.fs_json("pin", "/data/set")["keeps"] == 16 << 20
 
 
-def test_an_old_worker_keeps_no_part_until_it_is_upgraded(cluster, installed,
-                                                          old):
+@pytest.mark.parametrize("release", released.WORKERS)
+def test_an_old_worker_keeps_no_more_than_its_part(cluster, installed, release):
+    """A worker of 0.9.0 keeps no part until it is upgraded."""
     def kept_bytes():
         return worker.metrics()["acached_cache_pinned_bytes"]
 
@@ -182,6 +190,11 @@ def test_an_old_worker_keeps_no_part_until_it_is_upgraded(cluster, installed,
         worker.restart()
         cluster.wait_workers(1)
 
+    def wait_for_the_part():
+        acached.wait_for("a part is kept",
+                         lambda: 14 << 20 < kept_bytes() <= 16 << 20)
+
+    old, _ = released.program(release)
     capacity = make_data_set(cluster)
     installed.install(cluster.program)
     cluster.master_node()
@@ -191,14 +204,16 @@ def test_an_old_worker_keeps_no_part_until_it_is_upgraded(cluster, installed,
     cluster.fs("mount", "/data", "file://" + cluster.storage)
     assert cluster.fs_json("pin", "/data/set")["rules"]["pin"]["partial"]
     cluster.fs("load", "/data/set", check=False)
-    acached.wait_for("the cache is full", lambda: worker.metrics()[
-        "acached_cache_used_bytes"] > 17 << 20)
-    assert kept_bytes() == 0
+    if release == released.RELEASE_0_9:
+        acached.wait_for("the cache is full", lambda: worker.metrics()[
+            "acached_cache_used_bytes"] > 17 << 20)
+        assert kept_bytes() == 0
+    else:
+        wait_for_the_part()
     restart_with(cluster.program)
-    acached.wait_for("a part is kept",
-                     lambda: 14 << 20 < kept_bytes() <= 16 << 20)
+    wait_for_the_part()
 
-    # The old worker leaves the marks of the kept files in its index.
+    # The old worker may leave the marks of the kept files in its index.
     restart_with(old)
     cluster.fs("unpin", "/data/set")
     restart_with(cluster.program)
@@ -217,6 +232,7 @@ def test_only_mounts_of_the_new_format_are_refreshed_by_default(
         return cluster.fs("updateMount", "/early", "--option",
                           "acached.sync.interval=auto", **how)
 
+    released.install_format_11(cluster)
     cluster.start(mountpoint=False)
     hand_over(cluster, installed, cluster.program)
     cluster.fs("mount", "/early", "file://" + cluster.storage)
@@ -234,20 +250,18 @@ def test_only_mounts_of_the_new_format_are_refreshed_by_default(
 
 
 def test_the_help_names_the_release_to_roll_back_to(cluster):
+    """That is the last one that cannot read the newest format."""
     text = " ".join(cluster.run("admin", "upgrade", "--help").stdout.split())
-    assert "roll back to %s." % VERSION in text
+    assert "roll back to 0.9.0." in text
 
 
-def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
+def test_only_the_command_raises_the_format(cluster, installed, old):
     top = pathlib.Path(cluster.mountpoint)
 
-    def crash(next_program):
+    def crash_and_start(program):
         cluster.kill_tree()
         acached.clear_mounts(cluster.dir)
-        installed.install(next_program)
-
-    def crash_and_start(program):
-        crash(program)
+        installed.install(program)
         cluster.start_writable("-o", "write_type=must_cache")
 
     def assert_files():
@@ -255,6 +269,7 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
             assert (top / name).read_bytes() == Jobs.DATA
         assert (top / "link").samefile(top / "checkpointed")
 
+    released.install_format_11(cluster)
     crash_and_start(old)
     crash_and_start(cluster.program)
     (top / "checkpointed").write_bytes((top / "data").read_bytes())
@@ -263,14 +278,12 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     for command in ("tls require", "token create --role=gateway", "key add",
                     "key activate"):
         cluster.admin(command)
-    assert admin(cluster, old, "upgrade", "finalize").returncode == 0
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
     (top / "journaled").write_bytes(Jobs.DATA)
     assert cluster.admin("upgrade").stdout == (
-        "format %d: finalized; masters of 0.8.0 cannot read it\n"
-        "a rollback to %s is possible until `acached admin upgrade "
-        "finalize` switches to the next format\n" %
-        (FORMAT, VERSION))
+        "format 11: finalized; masters of 0.8.0 cannot read it\n"
+        "a rollback to 0.9.0 is possible until `acached admin upgrade "
+        "finalize` switches to the next format\n")
 
     crash_and_start(old)
     assert_files()
@@ -281,37 +294,30 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     assert cluster.admin("upgrade finalize").stdout == released.FINALIZED
     assert admin(cluster, old, "upgrade").stdout.startswith(
         "format %d: finalized" % released.NEWEST_FORMAT)
-    running = binaries(cluster)
-    installed.install(old)
-    assert cluster.run("restart", cluster.state, check=False).returncode == 1
-    assert binaries(cluster) == running
+
+    # The last release has the newest format too.
+    hand_over(cluster, installed, old)
     assert_files()
-
-    crash(old)
-    with pytest.raises(acached.Failed,
-                       match="a newer release than acached " + VERSION):
-        cluster.start_writable()
-    crash_and_start(cluster.program)
-    assert_files()
-
-
-def test_scripts_see_the_same_status_after_the_upgrade(cluster, installed, old):
-    cluster.start_writable()
-    text = admin(cluster, old, "upgrade").stdout
-    fields = json.loads(admin(cluster, old, "upgrade", "--json").stdout)
-    status = admin(cluster, old, "doctor").returncode
-    p = cluster.admin("upgrade finalize", check=False)
-    assert p.returncode == 1
-    assert "the leader runs an older release" in p.stderr
-    fields["rollback_to"] = VERSION
-
-    hand_over(cluster, installed, cluster.program)
-    assert admin(cluster, old, "upgrade").stdout == text + (
-        "the leader runs a newer release; use its command to finalize\n")
-    assert cluster.admin("upgrade").stdout.splitlines(True)[0] == text
-    assert cluster.admin_json("upgrade") == fields
     for program in old, cluster.program:
-        assert admin(cluster, program, "doctor").returncode == status
+        crash_and_start(program)
+        assert_files()
+
+
+@pytest.mark.parametrize("is_finalized", [False, True])
+def test_scripts_see_the_same_status_after_the_upgrade(cluster, installed, old,
+                                                       is_finalized):
+    def status(program):
+        return (admin(cluster, program, "upgrade").stdout,
+                json.loads(admin(cluster, program, "upgrade", "--json").stdout),
+                admin(cluster, program, "doctor").returncode)
+
+    if not is_finalized:
+        released.install_format_11(cluster)
+    cluster.start_writable()
+    before = status(old)
+    assert status(cluster.program) == before
+    hand_over(cluster, installed, cluster.program)
+    assert status(old) == status(cluster.program) == before
     assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
 
 
@@ -323,15 +329,14 @@ def test_the_command_of_a_release_finalizes_only_to_its_own_format(
     cluster.stop()
     cluster.program = old
     cluster.start(mountpoint=False)
-    assert cluster.admin_json("upgrade")["format"] == FORMAT
+    assert cluster.admin_json("upgrade")["format"] == 12
 
 
 @pytest.mark.failover
-def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
-    masters = Masters(cluster).start_all()
-    cluster.worker_node("worker")
-    top = pathlib.Path(cluster.fuse_node("fuse", "-o", "writable").mountpoint)
-
+def test_finalizing_waits_for_no_process_of_the_last_release(cluster,
+                                                             installed):
+    """It reads format 12.  tests/unit/master/test_quorum_upgrade.c has masters
+    that do not."""
     def finalize():
         return masters.run("admin", "upgrade", "finalize", "--json",
                            check=False)
@@ -341,32 +346,34 @@ def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
         masters.start(name)
         masters.wait_voters(3)
 
+    def write(name):
+        (top / "dir").mkdir()
+        (top / "dir/new").write_bytes(Jobs.DATA)
+        (top / "dir/new").rename(top / name)
+        os.link(top / name, top / (name + ".link"))
+        (top / (name + ".symlink")).symlink_to(name)
+        (top / "dir").rmdir()
+        masters.run("admin", "fsck")  # It compares the masters' namespaces.
+
+    site = released_quorum.Site(cluster)
+    masters, top = site.masters, pathlib.Path(site.fuse.at("d"))
+    site.unpack(released.PREVIOUS_11, "stopped")
+    site.start_again()
     installed.install(cluster.program)
     upgrade("second")
     upgrade("third")
     masters.transfer("second")
     masters.run("fs", "mount", "--writable", "/d", "file://" + cluster.storage)
-    (top / "d/dir").mkdir()
-    (top / "d/dir/new").write_bytes(Jobs.DATA)
-    (top / "d/dir/new").rename(top / "d/mixed")
-    os.link(top / "d/mixed", top / "d/link")
-    (top / "d/symlink").symlink_to("mixed")
-    (top / "d/dir").rmdir()
-    masters.run("admin", "fsck")  # It compares the masters' namespaces.
-    assert "all reachable; not tested from the master %s," % masters[
-        "first"].address in masters.run("admin", "doctor", check=False).stdout
-    p = finalize()
-    assert p.returncode == 1
-    assert json.loads(p.stdout) == {
-        "format": FORMAT, "finalized": True, "rollback_to": VERSION,
-        "older": [masters["first"].address], "silent": []}
+    write("mixed")
+    assert site.json("admin", "upgrade")["format"] == 11
 
-    upgrade("first")
-    acached.wait_for("the master has reported its release",
+    acached.wait_for("the masters have reported their releases",
                      lambda: finalize().returncode == 0, 30, 0.2)
     acached.wait_for("every master has logged it", lambda: all(
         released.FINALIZED_IN_LOG in pathlib.Path(node.started.log).read_text()
         for node in masters.nodes.values()))
-    (top / "d/finalized").write_bytes((top / "d/link").read_bytes())
-    masters.run("fs", "persist", "/d/finalized")
-    assert pathlib.Path(cluster.storage, "finalized").read_bytes() == Jobs.DATA
+    write("finalized")
+    masters.transfer("first")
+    masters.run("fs", "persist", "/d")
+    for name in "mixed", "finalized":
+        assert pathlib.Path(cluster.storage, name).read_bytes() == Jobs.DATA

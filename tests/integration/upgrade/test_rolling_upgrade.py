@@ -1,5 +1,5 @@
 """A cluster of the previous release is upgraded host by host and rolled back,
-as upgrading.md describes.  The long tests then upgrade it again and finalize.
+as upgrading.md describes.  The long tests then upgrade it again.
 
 Jobs read and save on every mountpoint throughout (rolling_job.py).  None of
 their calls may fail, and the bucket must end up with exactly their saves.
@@ -44,7 +44,6 @@ CONFIG = {  # by roles, in the order of an upgrade
 # It keeps requests to the storage in flight when a process ends.
 LATENCY = {"fault": "latency", "kind": "any", "ms": 20}
 LOADED_FILES = 12
-PROGRAM_0_8 = os.environ.get("ACACHED_0_8")
 THEIRS = b"another program's object"
 
 
@@ -324,13 +323,13 @@ class Site:
             elif kills and node is mixed:
                 self.kill_leader(self.rng.choice(self.masters))
 
-    def rollback_to(self):
-        return self.masters[0].ask("admin", "upgrade")["rollback_to"]
+    def format(self):
+        return self.masters[0].ask("admin", "upgrade")["format"]
 
     def finalize(self):
         assert self.masters[0].run("admin", "upgrade", "finalize").stdout == \
             released.FINALIZED
-        assert self.rollback_to() is None
+        assert self.format() == released.NEWEST_FORMAT
         self.check()
 
     def finish(self):
@@ -365,7 +364,7 @@ class Unpersisted:
         site.upload(name + "/" + file
                     for file in ("appended", "contested", "replaced"))
         site.mount(name, "--writable", "--write-type=must_cache")
-        is_finalized = site.rollback_to() is None
+        is_finalized = site.format() == released.NEWEST_FORMAT
         self.write("new", "wb", contested=False)
         self.write("appended", "ab", contested=False)
         self.write("exclusive", "xb", contested=True)
@@ -450,7 +449,7 @@ def test_jobs_outlast_a_rolling_upgrade_and_its_rollback(site, old, program):
     site.start()
     order = site.upgrade_order()
     site.roll(order, program)
-    assert site.rollback_to() == version_of(old)
+    assert site.format() == released.NEWEST_FORMAT
     site.roll(order[::-1], old, kills=False)
     site.finish()
 
@@ -464,7 +463,7 @@ def test_leaders_are_killed_in_every_round(site, old, program):
     site.start()
     order = site.upgrade_order()
     site.roll(order, program)
-    assert site.rollback_to() == version_of(old)
+    assert site.format() == released.NEWEST_FORMAT
     site.roll(order[::-1], old)
     site.masters[0].run("admin", "fsck")
     site.roll(site.upgrade_order(), program)
@@ -477,26 +476,28 @@ def test_leaders_are_killed_in_every_round(site, old, program):
 @pytest.mark.failover
 @pytest.mark.parametrize("workers", [2])
 @pytest.mark.parametrize("seed", seeds("1"))
-def test_a_worker_of_0_8_keeps_its_unpersisted_files(site, old, program):
-    """0.8.0 has created the cluster, and 0.9.0 has never finalized it.  One
-    host stays on 0.8.0 until the upgrade to this release is finalized."""
+@pytest.mark.parametrize("release", released.WORKERS)
+def test_an_old_worker_keeps_its_unpersisted_files(site, old, program, release):
+    """That release has created the cluster, whose format stays until the end.
+    One host stays on that release even longer."""
+    oldest, _ = released.program(release)
     for node in site.nodes:
-        node.install(PROGRAM_0_8)
+        node.install(oldest)
     for node in site.masters:
         node.sh("echo 'replication.durable: 1' >>/etc/acached/acached.conf")
     site.start()
     # A mountpoint's write type would override that of a mount.
     last = next(node for node in site.clients if node.options == "writable")
     order = [node for node in site.upgrade_order() if node is not last]
-    site.roll(order, old, kills=False)
-    assert (last.version, site.rollback_to()) == ("0.8.0", "0.8.0")
-    migrated, rolled_back, finalized, upgraded = saves = [
+    if oldest != old:
+        site.roll(order, old, kills=False)
+    mixed, rolled_back, finalized, upgraded = saves = [
         Unpersisted(site, last, name)
-        for name in ("migrated", "rolled-back", "finalized", "upgraded")]
+        for name in ("mixed", "rolled-back", "finalized", "upgraded")]
 
     site.roll(order, program)
-    assert site.rollback_to() == version_of(old)
-    migrated.persist()
+    assert site.format() == released.format_of(release)
+    mixed.persist()
     site.roll(order[::-1], old)
     rolled_back.persist()
 
@@ -507,17 +508,8 @@ def test_a_worker_of_0_8_keeps_its_unpersisted_files(site, old, program):
     finalized.persist()
     implied.persist()
 
-    last.install(program)
-    refused = last.run("restart", check=False)
-    assert refused.returncode and "upgrade to 0.9.0 first" in refused.stdout
-    last.version = "0.8.0"  # Its processes go on.
-    site.hand_over(last, old)
     site.hand_over(last, program)
     upgraded.persist()
     site.finish()
     for save in *saves, implied:
         save.assert_stored()
-
-
-# Without the binary the test is not collected, since a skip fails --strict.
-test_a_worker_of_0_8_keeps_its_unpersisted_files.__test__ = bool(PROGRAM_0_8)

@@ -1,7 +1,7 @@
-"""A running 0.9.0 whose format was never finalized is upgraded under jobs.  The
-new leader migrates it to format 11, which 0.9.0 reads.
+"""A running cluster of the last release that was never finalized is upgraded
+under jobs, and rolled back.  It stays in format 11.
 
-Such a cluster comes from opening the state of an older release with 0.9.0."""
+Such a cluster comes from opening the state of an older release with it."""
 
 import pathlib
 
@@ -9,13 +9,15 @@ import pytest
 
 import released
 import released_quorum
-from handover import Installed, Jobs, binaries, hand_over
+from handover import Installed, Jobs, hand_over
 from open_files import readers_of_old_versions, uncommitted_writes
+
+VERSION = released.PREVIOUS_VERSION
 
 
 @pytest.fixture
 def old():
-    program, why = released.program(released.RELEASE_0_9)
+    program, why = released.program(released.PREVIOUS)
     return program or pytest.skip(why)
 
 
@@ -36,11 +38,10 @@ def assert_same_files(one, other):
     assert same
 
 
-@pytest.mark.parametrize("state, first_format", [
-    ("e00690f1", 8), *(pytest.param(*row, marks=pytest.mark.full) for row in (
-        ("8b01c33d", 6), ("d5188cf6", 10), ("a4345bb1", 11)))])
-def test_jobs_outlast_a_migration_and_a_rollback(cluster, installed, old, state,
-                                                 first_format):
+@pytest.mark.parametrize("state", [
+    "e00690f1", *(pytest.param(state, marks=pytest.mark.full) for state in (
+        "8b01c33d", released.RELEASE_0_8, released.RELEASE_0_9))])
+def test_jobs_outlast_a_rollback_in_each_format(cluster, installed, old, state):
     def current_format():
         return cluster.admin_json("upgrade")["format"]
 
@@ -48,28 +49,26 @@ def test_jobs_outlast_a_migration_and_a_rollback(cluster, installed, old, state,
     released.install_state(cluster, state)
     cluster.start("-o", "writable", "--set", "fuse.commit-interval=0")
     cluster.fs("mount", "--writable", "/d", "file://" + cluster.storage)
-    assert current_format() == first_format
+    assert current_format() == 11
     with Jobs(top) as jobs:
         with uncommitted_writes(cluster, top), \
                 readers_of_old_versions(cluster, top):
-            assert ": 0.9.0 -> " in hand_over(cluster, installed,
-                                              cluster.program)
+            assert ": %s -> " % VERSION in hand_over(cluster, installed,
+                                                     cluster.program)
         assert current_format() == 11
         assert cluster.admin_json("upgrade")["rollback_to"] == "0.9.0"
         jobs.advance()
 
-        assert " -> 0.9.0" in hand_over(cluster, installed, old)
+        assert " -> " + VERSION in hand_over(cluster, installed, old)
         assert current_format() == 11
         jobs.advance()
         cluster.admin("fsck")
 
         hand_over(cluster, installed, cluster.program)
         assert cluster.admin("upgrade finalize").stdout == released.FINALIZED
-        running = binaries(cluster)
-        installed.install(old)
-        assert cluster.run("restart", cluster.state,
-                           check=False).returncode == 1
-        assert binaries(cluster) == running
+        jobs.advance()
+        assert " -> " + VERSION in hand_over(cluster, installed, old)
+        assert current_format() == released.NEWEST_FORMAT
     cluster.fs("persist", "/d")
     assert_same_files(top, cluster.storage)
     for name, size in released.FILES.items():
@@ -80,8 +79,7 @@ def test_jobs_outlast_a_migration_and_a_rollback(cluster, installed, old, state,
 
 
 @pytest.mark.failover
-def test_only_a_new_leader_migrates_and_old_masters_follow(cluster, installed,
-                                                           old):
+def test_masters_of_both_releases_lead_in_format_11(cluster, installed, old):
     def install(program, *nodes):
         installed.install(program)
         for node in nodes:
@@ -102,7 +100,7 @@ def test_only_a_new_leader_migrates_and_old_masters_follow(cluster, installed,
     upgraded, last = (name for name in masters.nodes if name != leader)
     with Jobs(top) as jobs:
         install(cluster.program, masters[upgraded], site.worker, site.fuse)
-        assert (masters.leader(), current_format()) == (leader, 8)
+        assert (masters.leader(), current_format()) == (leader, 11)
 
         masters.transfer(upgraded)
         jobs.advance()
