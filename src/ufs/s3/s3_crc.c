@@ -11,7 +11,10 @@
  * - It repeats the CRC of each part, since the hosts behind one address may
  *   run different releases.
  *
- * Otherwise the mount uses MD5 from then on.
+ * Otherwise the mount uses MD5 from then on.  An upload that has announced the
+ * CRC still sends it with each part, beside the MD5.  The server may have
+ * recorded the algorithm without naming it, and Garage 2.2 then crashes on a
+ * part that has no CRC.
  *
  * The object of a single PUT is visible before we see the response.  So it has
  * a CRC only on Amazon S3, which documents that it verifies one.
@@ -90,10 +93,11 @@ bool s3_crc_offer(struct s3_step *begin)
 void s3_crc_begun(struct http_step *begin)
 {
 	struct s3_write *x = s3_write_of(begin->write);
+	const bool is_announced = http_step_field(begin, ALGORITHM_FIELD);
 
-	if (s3_step_of(begin)->accepts_crc)
+	if (is_announced)
 		x->crcs = mem_array(x->n_etags, sizeof(*x->crcs));
-	else if (x->rejected || http_step_field(begin, ALGORITHM_FIELD))
+	if (is_announced ? !s3_step_of(begin)->accepts_crc : x->rejected)
 		s3_crc_disable(x->s3);
 }
 
@@ -124,8 +128,9 @@ void s3_crc_choose(struct s3_step *part)
 {
 	const struct s3 *s3 = s3_write_of(part->http.write)->s3;
 
-	if (s3->etags == S3_ETAGS_UNKNOWN &&
-	    part->http.part->index < MD5_SAMPLES)
+	if (s3->crc == S3_CRC_UNUSABLE ||
+	    (s3->etags == S3_ETAGS_UNKNOWN &&
+	     part->http.part->index < MD5_SAMPLES))
 		part->digests = S3_DIGEST_BOTH;
 	else
 		part->digests = S3_DIGEST_CRC;
@@ -145,9 +150,12 @@ void s3_crc_add(struct http_step *s)
 
 bool s3_crc_confirm(struct http_step *part)
 {
+	const struct s3_write *x = s3_write_of(part->write);
 	const char *sent = http_step_field(part, CRC_FIELD);
 
-	memcpy(s3_write_of(part->write)->crcs[part->part->index], sent,
-	       S3_CRC_TEXT);
+	memcpy(x->crcs[part->part->index], sent, S3_CRC_TEXT);
+	if (x->s3->crc == S3_CRC_UNUSABLE &&
+	    s3_step_of(part)->digests == S3_DIGEST_BOTH)
+		return true;
 	return strcmp(s3_step_of(part)->call.answer.crc32c, sent) == 0;
 }

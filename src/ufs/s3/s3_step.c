@@ -229,8 +229,9 @@ static void step_digest(struct http_step *http)
 
 	if (is_protected)
 		s3_crc_add(http);
+	/* A server that gets both may ignore the CRC. */
 	if (s->digests == S3_DIGEST_MD5 || s->digests == S3_DIGEST_BOTH)
-		is_protected |= http_step_add_md5(http) && http->part;
+		is_protected = http_step_add_md5(http) && http->part;
 	if (is_protected && !s3_write_of(http->write)->s3->config.signs_payload)
 		return;
 	if (!EVP_Digest(http->upload.body, (size_t)http->upload.len, hash, NULL,

@@ -46,7 +46,7 @@ struct s3_write {
 	char *upload_id; /* URL-encoded */
 	char **etags;    /* by part, without quotes */
 	size_t n_etags;
-	char (*crcs)[S3_CRC_TEXT]; /* by part, or NULL if they have MD5s */
+	char (*crcs)[S3_CRC_TEXT]; /* by part, or NULL if they have none */
 	bool full_object_crc;      /* The object's checksum is not composite. */
 	bool etags_are_md5;        /* as the latest part has shown */
 	/* A response was lost, so an upload with an unknown ID may exist. */
@@ -202,7 +202,7 @@ unsigned s3_copy_width(const struct s3_write *x);
 void s3_crc_choose_for_put(struct s3_step *put);
 /* Asks for CRCs in a CreateMultipartUpload, or returns false. */
 bool s3_crc_offer(struct s3_step *begin);
-/* Allocates x->crcs if the server has agreed. */
+/* Allocates x->crcs if the request has asked for them. */
 void s3_crc_begun(struct http_step *begin);
 /* Sends a part with a wrong CRC.  `then` must ask whether it was refused for
  * that reason, and otherwise abort the upload. */
@@ -212,7 +212,8 @@ bool s3_crc_probe_passed(struct http_step *probe);
 void s3_crc_choose(struct s3_step *part);
 /* Adds the CRC of the body.  May run on any thread. */
 void s3_crc_add(struct http_step *s);
-/* Records the part's CRC, and returns whether the response has repeated it. */
+/* Records the part's CRC.  Returns false if the upload relies on that, and the
+ * response has not repeated it. */
 bool s3_crc_confirm(struct http_step *part);
 /* Makes the mount's later uploads use MD5. */
 void s3_crc_disable(struct s3 *s3);

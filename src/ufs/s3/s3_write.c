@@ -550,7 +550,7 @@ static void on_begun(struct http_step *s, int code)
 		x->http.parts.width = s3_copy_width(x);
 	else
 		s3_crc_begun(s);
-	if (x->crcs && x->s3->crc != S3_CRC_CHECKED)
+	if (x->crcs && x->s3->crc == S3_CRC_UNTRIED)
 		s3_crc_probe(x, on_probed);
 	else
 		ufs_parts_start(&x->http.parts);

@@ -161,7 +161,7 @@ def test_a_damaged_part_is_sent_again(s3, driver) -> None:
 @pytest.mark.parametrize("habits, restarts", [
     pytest.param({"verifies": False, "repeats": ()}, 0, id="ignores"),
     pytest.param({"verifies": False}, 1, id="pretends"),
-    pytest.param({"repeats": ()}, 1, id="demands-silently"),
+    pytest.param({"repeats": ()}, 0, id="demands-silently"),
     pytest.param({"is_outdated": is_part(3)}, 1, id="one-old-host")])
 def test_no_server_stores_damage(s3, driver, habits, restarts) -> None:
     vars(s3).update(habits)
@@ -169,6 +169,22 @@ def test_no_server_stores_damage(s3, driver, habits, restarts) -> None:
     put_a_and_b(s3, driver)
     assert s3.checksums("b") == ["md5"] * 4
     assert count(s3, "begin") == 2 + restarts
+
+
+@pytest.mark.parametrize("verifies", [True, False])
+def test_an_announced_crc_is_in_each_part(s3, driver, verifies) -> None:
+    """Garage records the algorithm without naming it in its reply."""
+    s3.repeats, s3.verifies = (), verifies
+    driver.must("publish", "a", **driver.stage("a", DATA))
+    assert_stored(s3, "a")
+    assert s3.checksums("a") == ["crcmd5"] * 3 and count(s3, "begin") == 1
+
+
+def test_an_ignored_announcement_and_a_rejected_crc(s3, driver) -> None:
+    s3.repeats, s3.verifies = (), False
+    s3.before = refuse(lambda q: CRC in q.headers, 501, "NotImplemented")
+    put_a_and_b(s3, driver)
+    assert s3.checksums("b") == ["md5"] * 3 and count(s3, "begin") == 3
 
 
 @pytest.mark.parametrize("headers, status, code", [
