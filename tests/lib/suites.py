@@ -71,6 +71,7 @@ CI_MODULES = (
     "storage/test_key_ranges.py",
     "storage/test_pushback.py",
     "storage/test_s3_checksums.py",
+    "storage/test_s3_classes.py",
     "storage/test_s3_copies.py",
     "tooling/test_outcomes.py",
     "tooling/test_requirements.py",

@@ -76,6 +76,8 @@ struct s3 {
 	/* s3_copy.c's */
 	unsigned wide_copies; /* running copies that share their width */
 	bool logged_tags;     /* The log says that tags may not be read. */
+	bool warned_of_class; /* s3_metadata.c's */
+	bool warned_of_tags;  /* s3_tags.c's */
 };
 
 struct s3_call {

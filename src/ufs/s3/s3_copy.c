@@ -184,6 +184,10 @@ static void on_copied(struct http_step *s, int code)
 		copy_in_parts(x);
 		return;
 	}
+	if (s3_class_gives_way(s, code)) {
+		http_publish_start(&x->http);
+		return;
+	}
 	if (!code)
 		code = s3_take_version(x, etag);
 	free(etag);
@@ -194,13 +198,14 @@ static void send_copy(struct http_write *http)
 {
 	struct s3_write *x = s3_write_of(http);
 	struct s3_step *s = http_step_new(http, "PUT", x->target);
-	/* If not all metadata is available, omit our tag rather than lose
-	 * any. */
+	/* If not all metadata and object tags are available, omit our own tag
+	 * and time rather than lose any. */
+	const bool loses_tags = s3_tags_follow(x) && !x->pending_tags.len;
 	const bool tagged = ufs_write_is_tagged(http->w) && !x->kept_incomplete;
 
 	s->root = "CopyObjectResult";
 	s3_copy_add_source(x, &s->http);
-	if (x->new_attrs || x->adds_time || tagged) {
+	if (x->new_attrs || ((x->adds_time || tagged) && !loses_tags)) {
 		http_step_add(&s->http, "x-amz-metadata-directive", "REPLACE");
 		s3_add_metadata(x, &s->http);
 	} else {
@@ -275,55 +280,11 @@ static void copy_without_tags(struct s3_write *x)
 	copy_in_parts(x);
 }
 
-struct tag_reader {
-	struct text *tags;
-	struct text key, value; /* of the current tag, URL-encoded */
-	bool has_root;
-};
-
-static void copy_take_tag(void *owner, const struct xml_element *e)
-{
-	struct tag_reader *r = owner;
-
-	if (strcmp(e->path, "Tagging/TagSet/Tag/Key") == 0) {
-		text_encode(&r->key, e->text, e->len, false);
-	} else if (strcmp(e->path, "Tagging/TagSet/Tag/Value") == 0) {
-		text_encode(&r->value, e->text, e->len, false);
-	} else if (strcmp(e->path, "Tagging/TagSet/Tag") == 0 && r->key.len) {
-		text_addf(r->tags, "%s%s=%s", r->tags->len ? "&" : "",
-			  r->key.at, r->value.len ? r->value.at : "");
-		text_clear(&r->key);
-		text_clear(&r->value);
-	}
-	r->has_root |= strcmp(e->path, "Tagging") == 0;
-}
-
-/* Returns whether x->tags now has all tags of the source.  A server without
- * tags says so, or ignores the query and begins to send the object. */
-static bool copy_parse_tags(struct http_step *s, int code)
-{
-	const struct http_answer *a = &s3_step_of(s)->call.http.req.answer;
-	struct s3_write *x = s3_write_of(s->write);
-	struct tag_reader r = { .tags = &x->tags };
-	bool known;
-
-	if (code)
-		known = a->status == 501 ||
-			s3_step_refused(s, "NoSuchTagSet") ||
-			(a->status == 200 &&
-			 a->length == (int64_t)x->source_size);
-	else
-		known = !s3_step_read(s, copy_take_tag, &r) && r.has_root;
-	text_close(&r.key);
-	text_close(&r.value);
-	return known && (x->tags.len || !x->has_tags);
-}
-
 static void on_tags_read(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
 	const int status = s3_step_of(s)->call.http.req.answer.status;
-	const bool known = copy_parse_tags(s, code);
+	const bool known = s3_tags_parse(s, code);
 	const bool is_put = !x->source.len;
 	struct s3 *s3 = x->s3;
 
@@ -335,7 +296,8 @@ static void on_tags_read(struct http_step *s, int code)
 	}
 	/* After an outage, the caller's retry can still keep the tags. */
 	if (code == -ECANCELED ||
-	    (code && x->has_tags && (is_put || copy_needs_parts(x)) &&
+	    (code && x->has_tags &&
+	     (is_put || copy_needs_parts(x) || s3_tags_follow(x)) &&
 	     (!status || http_status_is_transient(status)))) {
 		http_write_end(&x->http, code);
 		return;
@@ -346,7 +308,8 @@ static void on_tags_read(struct http_step *s, int code)
 	} else if (copy_needs_parts(x)) {
 		x->fallback = x->tags.len ? copy_without_tags : NULL;
 		copy_in_parts(x);
-	} else if (known && (!x->tags.len || s3->config.amazon)) {
+	} else if (x->shares_width && known &&
+		   (!x->tags.len || s3->config.amazon)) {
 		/* Other servers may ignore the tags of a multipart upload. */
 		x->fallback = copy_whole;
 		x->parts_optional = true;
@@ -409,6 +372,7 @@ static void keep_field(struct s3_call *call, const char *name,
 	if (call->http.req.answer.status != 200)
 		return;
 	x->kept_inexact |= strcasecmp(name, "x-amz-missing-meta") == 0;
+	x->is_restored |= strcasecmp(name, "x-amz-restore") == 0;
 	x->has_tags |= strcasecmp(name, "x-amz-tagging-count") == 0 &&
 		       strcmp(value, "0") != 0;
 	if (!is_worth_keeping(x, name, value))
@@ -473,11 +437,12 @@ static void on_source_seen(struct http_step *s, int code)
 		keep_time(x, st.mtime_ns);
 	x->shares_width = copy_gains_by_parts(x);
 	x->s3->wide_copies += x->shares_width;
-	/* Ceph 16 cannot read the tags that a multipart upload has stored. */
+	/* Ceph's HEAD counts all tags that can be read. */
 	if (copy_needs_parts(x) &&
-	    (x->server == S3_SERVER_CEPH || !copy_is_safe_in_parts(x)))
+	    ((x->server == S3_SERVER_CEPH && !x->has_tags) ||
+	     !copy_is_safe_in_parts(x)))
 		copy_in_parts(x);
-	else if (x->shares_width || copy_needs_parts(x))
+	else if (x->shares_width || copy_needs_parts(x) || s3_tags_follow(x))
 		copy_read_tags(x, w->path);
 	else
 		copy_whole(x);
@@ -501,18 +466,15 @@ static void on_original_seen(struct http_step *s, int code)
 		return;
 	if (x->kept_incomplete)
 		http_original_warn_of_loss(&x->http);
-	/* An edit spends no request on uncounted tags.  Tags need a multipart
-	 * upload, after which Ceph 16 could not read them. */
-	if (x->http.w->edits &&
-	    (!x->has_tags ||
-	     s3_step_of(s)->call.answer.server == S3_SERVER_CEPH)) {
-		s3_upload(x);
-		return;
-	}
 	if (a->mtime_s > 0 && !x->http.w->edits)
 		keep_time(x, (uint64_t)a->mtime_s * TIME_NS_S);
+	x->server = s3_step_of(s)->call.answer.server;
 	x->source_size = x->http.w->stat.size;
-	copy_read_tags(x, x->http.w->original);
+	/* An edit spends no request on uncounted tags. */
+	if (x->http.w->edits && !x->has_tags)
+		s3_upload(x);
+	else
+		copy_read_tags(x, x->http.w->original);
 }
 
 void s3_read_original(struct s3_write *x)

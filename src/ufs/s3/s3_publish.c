@@ -277,13 +277,14 @@ static void publish_warn(struct s3 *s3)
 	if (s3->warned_of_conditions)
 		return;
 	s3->warned_of_conditions = true;
-	log_job_warn("conditional writes do not work",
-		     "storage fails conditions that hold, omitting them",
-		     "error=\"%s://%s answers 412 although the condition "
-		     "holds, so acached checks each object just before it "
-		     "writes: let no other program write the same names at the "
-		     "same moment\"",
-		     s3->config.scheme, s3->config.bucket);
+	log_job_outcome(
+		"conditional writes do not work",
+		"storage fails conditions that hold, omitting them",
+		"error=\"%s://%s answers 412 although the condition "
+		"holds, so acached checks each object just before it "
+		"writes: let no other program write the same names at the "
+		"same moment\"",
+		s3->config.scheme, s3->config.bucket);
 }
 
 /* ---- the response ---- */

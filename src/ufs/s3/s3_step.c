@@ -328,6 +328,7 @@ static void write_close(struct http_write *http)
 	if (x->shares_width)
 		x->s3->wide_copies--;
 	s3_write_forget_upload(x);
+	text_close(&x->pending_tags);
 	while (x->n_kept--) {
 		free(x->kept[x->n_kept].name);
 		free(x->kept[x->n_kept].value);

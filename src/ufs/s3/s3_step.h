@@ -69,10 +69,15 @@ struct s3_write {
 	bool kept_incomplete; /* some metadata is unknown or did not fit */
 	bool kept_inexact; /* some is empty, repeated or hidden by the server */
 	bool adds_time;    /* `kept` has a time that the source lacks */
+	bool is_restored;  /* The source was restored from an archive. */
+	/* The last request with the source's storage class was rejected. */
+	bool class_is_suspect;
 	uint64_t source_size;
 	int64_t source_mtime_s; /* its Last-Modified, or 0 or less */
 	enum s3_server server;
 	bool server_is_proven;
+	/* The source's tags as XML, until s3_tags_write() sends them. */
+	struct text pending_tags;
 	struct text tags;    /* the source's, as in x-amz-tagging */
 	bool has_tags;       /* The HEAD has counted some. */
 	bool parts_optional; /* The fallback is a single request. */
@@ -159,13 +164,6 @@ bool s3_step_is_rejected(struct http_step *s, int code);
 
 /* Sets the write's version from `etag`, which may be NULL. */
 int s3_take_version(struct s3_write *x, const char *etag) MUST_CHECK;
-/* Returns whether a copy should restate this header of its source. */
-bool s3_is_metadata(const char *name);
-/* Returns the value of such a header, or NULL. */
-const char *s3_kept_value(const struct s3_write *x, const char *name);
-/* These add headers for a new object.  The second includes the first. */
-void s3_add_storage_fields(const struct s3_write *x, struct http_step *s);
-void s3_add_metadata(struct s3_write *x, struct http_step *s);
 /* Runs a multipart upload, in parts of `usual` bytes if those are few enough,
  * and completes the write. */
 void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual);
@@ -183,6 +181,19 @@ void s3_confirm_unknown(struct s3_write *x);
 /* Returns the error of a multipart upload that must begin again. */
 int s3_upload_overtaken(struct ufs_write *w);
 
+/* s3_metadata.c */
+
+/* Returns whether a copy should restate this header of its source. */
+bool s3_is_metadata(const char *name);
+/* Returns the value of such a header, or NULL. */
+const char *s3_kept_value(const struct s3_write *x, const char *name);
+/* These add headers for a new object.  The second includes the first. */
+void s3_add_storage_fields(const struct s3_write *x, struct http_step *s);
+void s3_add_metadata(struct s3_write *x, struct http_step *s);
+/* Takes the result of a request with such headers.  Returns true if the caller
+ * must make that request again, which then has no storage class. */
+bool s3_class_gives_way(struct http_step *s, int code) MUST_CHECK;
+
 /* s3_copy.c */
 
 void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
@@ -195,6 +206,16 @@ void s3_copy_add_source(const struct s3_write *x, struct http_step *s);
 int s3_copy_check_source(struct http_step *s, int code) MUST_CHECK;
 /* Returns how many parts the copy may have in flight now. */
 unsigned s3_copy_width(const struct s3_write *x);
+
+/* s3_tags.c */
+
+/* Whether the source has tags, which the new object can get only afterwards. */
+bool s3_tags_follow(const struct s3_write *x);
+/* Takes the result of GetObjectTagging into x->tags or x->pending_tags.
+ * Returns whether those are all tags of the source. */
+bool s3_tags_parse(struct http_step *s, int code);
+/* Gives the new object x->pending_tags, and calls s3_cleanup_and_end(). */
+void s3_tags_write(struct s3_write *x);
 
 /* s3_crc.c, in the order of an upload */
 
@@ -245,7 +266,8 @@ void s3_step_add_tag(struct http_step *s);
 /* Sends the abort of x->upload_id. */
 void s3_abort_upload(struct s3_write *x, http_step_fn then);
 /* Aborts any multipart upload that the write began, except the one that it has
- * staged.  Then completes the write with `code`. */
+ * staged.  Then completes the write with `code`.  A write that has succeeded
+ * first stores its pending tags. */
 void s3_cleanup_and_end(struct s3_write *x, int code);
 void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
 

@@ -286,6 +286,10 @@ void s3_abort_upload(struct s3_write *x, http_step_fn then)
 
 void s3_cleanup_and_end(struct s3_write *x, int code)
 {
+	if (!code && x->pending_tags.len) {
+		s3_tags_write(x);
+		return;
+	}
 	http_write_begin_cleanup(&x->http, code);
 	if (x->upload_id && !x->http.w->new_receipt)
 		s3_abort_upload(x, on_own_aborted);

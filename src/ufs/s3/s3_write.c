@@ -31,13 +31,10 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 #include "ufs/ufs_driver.h"
 
-#define MAX_OBJECT    (UINT64_C(5) << 40)
-#define STORAGE_CLASS "x-amz-storage-class"
-#define ENCRYPTION    "x-amz-server-side-encryption"
+#define MAX_OBJECT (UINT64_C(5) << 40)
 
 enum {
 	PART_BYTES = 8 << 20,
@@ -65,94 +62,6 @@ static int code_of(const struct s3_write *x, int code)
 		       : code;
 }
 
-/* ---- metadata of a new object ---- */
-
-const char *s3_kept_value(const struct s3_write *x, const char *name)
-{
-	size_t i;
-
-	for (i = 0; i < x->n_kept; i++)
-		if (strcasecmp(x->kept[i].name, name) == 0)
-			return x->kept[i].value;
-	return NULL;
-}
-
-static void add_kept(const struct s3_write *x, struct http_step *s,
-		     const char *name)
-{
-	const char *value = s3_kept_value(x, name);
-
-	if (value && !http_step_field(s, name))
-		http_step_add(s, name, "%s", value);
-}
-
-/* Whether the new object gets its source's encryption rather than the mount's.
- * Amazon reports AES256 for every object without a KMS key, and a bucket's
- * default or policy may have changed since. */
-static bool keeps_encryption(const struct s3_write *x)
-{
-	const struct s3_config *c = &x->s3->config;
-	const char *kind = s3_kept_value(x, ENCRYPTION);
-
-	if (!kind || c->kms_key)
-		return false;
-	return strncmp(kind, "aws:kms", 7) == 0 ||
-	       (!c->encryption && !s3_config_is_amazon(c));
-}
-
-/* Adds the ACL, the storage class and the encryption. */
-void s3_add_storage_fields(const struct s3_write *x, struct http_step *s)
-{
-	if (x->s3->config.acl)
-		http_step_add(s, "x-amz-acl", "%s", x->s3->config.acl);
-	add_kept(x, s, STORAGE_CLASS);
-	if (!keeps_encryption(x)) {
-		s3_step_add_encryption(s);
-		return;
-	}
-	add_kept(x, s, ENCRYPTION);
-	add_kept(x, s, ENCRYPTION "-aws-kms-key-id");
-	add_kept(x, s, ENCRYPTION "-bucket-key-enabled");
-}
-
-static bool is_about_encryption(const char *name)
-{
-	return strncasecmp(name, ENCRYPTION, strlen(ENCRYPTION)) == 0;
-}
-
-bool s3_is_metadata(const char *name)
-{
-	static const char *const names[] = {
-		"Cache-Control",    "Content-Disposition", "Content-Encoding",
-		"Content-Language", "Content-Type",        "Expires",
-		STORAGE_CLASS,
-	};
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(names); i++)
-		if (strcasecmp(name, names[i]) == 0)
-			return true;
-	return is_about_encryption(name) ||
-	       (strncasecmp(name, S3_METADATA, strlen(S3_METADATA)) == 0 &&
-		strcasecmp(name, S3_TAG_FIELD) != 0);
-}
-
-void s3_add_metadata(struct s3_write *x, struct http_step *s)
-{
-	struct ufs_write *w = x->http.w;
-	size_t i;
-
-	s3_add_storage_fields(x, s);
-	s3_step_add_tag(s);
-	if (x->new_attrs)
-		w->has_attrs =
-			s3_attrs_add(s, x->s3->config.metadata, &w->stat) &&
-			S_ISREG(w->stat.mode);
-	for (i = 0; i < x->n_kept; i++)
-		if (!is_about_encryption(x->kept[i].name))
-			add_kept(x, s, x->kept[i].name);
-}
-
 /* ---- receipts ---- */
 
 /*
@@ -162,6 +71,9 @@ void s3_add_metadata(struct s3_write *x, struct http_step *s)
  *
  * For a composite checksum it would get an error that it retries forever.  An
  * empty first line makes it reject such a receipt, and upload again too.
+ *
+ * Pending tags follow `has_attrs` directly, URL-encoded.  Up to 0.10.0, only
+ * the first character of that word is read.
  */
 static int write_receipt(struct s3_write *x)
 {
@@ -170,6 +82,8 @@ static int write_receipt(struct s3_write *x)
 
 	text_addf(&t, "%s%s\n%d", x->crcs && !x->full_object_crc ? "\n" : "",
 		  x->upload_id, w->has_attrs);
+	text_encode(&t, x->pending_tags.at, x->pending_tags.len, true);
+	text_clear(&x->pending_tags);
 	for (size_t i = 0; x->crcs && i < x->n_etags; i++)
 		text_addf(&t, " %s", x->crcs[i]);
 	for (size_t i = 0; i < x->n_etags; i++)
@@ -191,7 +105,12 @@ bool s3_read_receipt(struct s3_write *x)
 
 	x->upload_id = strsep(&rest, "\n");
 	words = strsep(&rest, "\n");
-	x->http.w->has_attrs = words && *strsep(&words, " ") == '1';
+	char *attrs = strsep(&words, " ");
+
+	x->http.w->has_attrs = attrs && attrs[0] == '1';
+	if (attrs && attrs[0])
+		text_addn(&x->pending_tags, attrs + 1,
+			  text_decode(attrs + 1, strlen(attrs + 1), false));
 	x->etags = mem_array(MAX_PARTS, sizeof(*x->etags));
 	while (rest && x->n_etags < MAX_PARTS)
 		x->etags[x->n_etags++] = mem_str(strsep(&rest, "\n"));
@@ -517,6 +436,8 @@ static void on_probed(struct http_step *s, int code)
 	}
 }
 
+static void send_begin(struct s3_write *x);
+
 static void on_begun(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
@@ -524,6 +445,10 @@ static void on_begun(struct http_step *s, int code)
 	struct text encoded = { 0 };
 
 	x->stray |= s->upload.unsure;
+	if (s3_class_gives_way(s, code)) {
+		send_begin(x);
+		return;
+	}
 	if (code && upload_falls_back(s, code)) {
 		upload_fall_back(x);
 		return;
@@ -574,19 +499,10 @@ static void upload_with_md5(struct s3_write *x)
 	upload_in_parts(x);
 }
 
-void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
+static void send_begin(struct s3_write *x)
 {
 	struct s3_step *s = http_step_new(&x->http, "POST", x->target);
-	struct ufs_parts *parts = &x->http.parts;
 
-	parts->size = size;
-	parts->part_size = ufs_part_size(size, usual, MAX_PARTS);
-	parts->grows = !x->s3->config.spill_part_size;
-	if (size == UFS_SIZE_OPEN && !parts->grows)
-		parts->part_size = x->s3->config.spill_part_size;
-	parts->copy = x->source.len > 0;
-	parts->send = send_part;
-	parts->ended = on_parts_ended;
 	s->root = S3_UPLOAD_ROOT;
 	text_add(&s->http.query, "uploads=");
 	s3_add_metadata(x, &s->http);
@@ -598,12 +514,31 @@ void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
 	http_step_start(&s->http, on_begun);
 }
 
+void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
+{
+	struct ufs_parts *parts = &x->http.parts;
+
+	parts->size = size;
+	parts->part_size = ufs_part_size(size, usual, MAX_PARTS);
+	parts->grows = !x->s3->config.spill_part_size;
+	if (size == UFS_SIZE_OPEN && !parts->grows)
+		parts->part_size = x->s3->config.spill_part_size;
+	parts->copy = x->source.len > 0;
+	parts->send = send_part;
+	parts->ended = on_parts_ended;
+	send_begin(x);
+}
+
 /* ---- put ---- */
 
 static void on_put(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
 
+	if (s3_class_gives_way(s, code)) {
+		http_publish_start(&x->http);
+		return;
+	}
 	if (!code)
 		code = s3_take_version(
 			x, s3_step_of(s)->call.http.req.answer.etag);
@@ -638,6 +573,11 @@ static void send_whole(struct ufs_part *part)
 	s3_publish_start(x, S3_BY_PUT, send_put);
 }
 
+static void on_whole_sent(struct ufs_parts *parts, int code)
+{
+	s3_cleanup_and_end(s3_write_of(http_write_of(parts)), code);
+}
+
 void s3_upload(struct s3_write *x)
 {
 	const struct ufs_write *w = x->http.w;
@@ -652,7 +592,7 @@ void s3_upload(struct s3_write *x)
 	parts->size = w->stat.size;
 	parts->part_size = PART_BYTES;
 	parts->send = send_whole;
-	parts->ended = http_write_on_parts_ended;
+	parts->ended = on_whole_sent;
 	ufs_parts_start(parts);
 }
 

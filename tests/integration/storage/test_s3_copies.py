@@ -375,13 +375,14 @@ def test_copies_share_the_parts_in_flight(s3, workdir, copies, width) -> None:
     assert count(s3, "abort") == copies
 
 
-def assert_copies(s3, bucket: str, driver: WriteDriver, tags: list) -> None:
-    """One request by default.  Above the cutoff, the copy has these tags."""
+def assert_copies(s3, bucket: str, driver: WriteDriver) -> None:
+    """One request by default.  Above the cutoff, the copy keeps the tags."""
     etag = s3.put_object(Bucket=bucket, Key="a", Body=DATA, Metadata={"a": "b"},
                          Tagging="a%20b=c%2Bd%3D")["ETag"].strip('"')
     assert driver.but({"s3.copy-cutoff": "32M"}).must(
         "copy", "a", to="b", version=etag).version.endswith("-3")
-    assert s3.get_object_tagging(Bucket=bucket, Key="b")["TagSet"] == tags
+    assert s3.get_object_tagging(Bucket=bucket, Key="b")["TagSet"] == [
+        {"Key": "a b", "Value": "c+d="}]
     assert s3.head_object(Bucket=bucket, Key="b")["Metadata"] == {"a": "b"}
     s3.delete_object_tagging(Bucket=bucket, Key="a")
     assert driver.must("copy", "a", to="c", version=etag).version == etag
@@ -389,7 +390,7 @@ def assert_copies(s3, bucket: str, driver: WriteDriver, tags: list) -> None:
 
 def test_ceph_is_recognized(rgw, bucket, workdir) -> None:
     assert_copies(bucket.s3, bucket.name,
-                  driver_for(rgw.endpoint, workdir, bucket.name), [])
+                  driver_for(rgw.endpoint, workdir, bucket.name))
 
 
 @pytest.mark.full
@@ -399,8 +400,7 @@ def test_minio_is_recognized(workdir) -> None:
     with storages.running(Minio) as minio:
         minio.client().create_bucket(Bucket="bucket")
         assert_copies(minio.client(), "bucket",
-                      driver_for(minio.endpoint, workdir),
-                      [{"Key": "a b", "Value": "c+d="}])
+                      driver_for(minio.endpoint, workdir))
 
 
 def test_a_server_behind_a_load_balancer_is_not_trusted(
