@@ -154,14 +154,15 @@ def no_default_checksum():
     return {option: "when_required"} if option in Config.OPTION_DEFAULTS else {}
 
 
-def boto_client(endpoint, connections=16, attempts=5):
+def boto_client(endpoint, connections=16, attempts=5,
+                keys=(ACCESS_KEY, SECRET_KEY)):
     import botocore.config
 
     for k in [k for k in os.environ if k.startswith("AWS_")]:
         del os.environ[k]
     return boto_session().client(
-        "s3", endpoint_url=endpoint, aws_access_key_id=ACCESS_KEY,
-        aws_secret_access_key=SECRET_KEY, region_name="us-east-1",
+        "s3", endpoint_url=endpoint, aws_access_key_id=keys[0],
+        aws_secret_access_key=keys[1], region_name="us-east-1",
         config=botocore.config.Config(
             s3={"addressing_style": "path"},
             retries={"total_max_attempts": attempts},
@@ -169,8 +170,10 @@ def boto_client(endpoint, connections=16, attempts=5):
 
 
 class Rgw:
-    def __init__(self, path, keep=False, settings=""):
-        """`settings` are further lines of the gateway's configuration."""
+    def __init__(self, path, keep=False, settings="", storage_class=None):
+        """`settings` are further lines of the gateway's configuration.  It
+        offers `storage_class` beside STANDARD."""
+        self.storage_class = storage_class
         self.dir = os.path.abspath(path)
         self.keep, self.settings = keep, settings
         self.conf = os.path.join(self.dir, "ceph.conf")
@@ -215,7 +218,16 @@ class Rgw:
         self.run("radosgw-admin", "-n", "client.rgw", "user", "create",
                  "--uid=test", "--display-name=Test",
                  "--access-key=" + ACCESS_KEY, "--secret=" + SECRET_KEY)
+        if self.storage_class:
+            self.add_storage_class()
         self.start_gateway()
+
+    def add_storage_class(self):
+        for part, *more in ["zonegroup"], ["zone", "--data-pool=other.data"]:
+            self.run("radosgw-admin", "-n", "client.rgw", part, "placement",
+                     "add", "--rgw-%s=default" % part,
+                     "--placement-id=default-placement",
+                     "--storage-class=" + self.storage_class, *more)
 
     def start_gateway(self):
         """One that was killed left watchers in the osd, for which another with

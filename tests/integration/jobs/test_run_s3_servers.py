@@ -2,19 +2,16 @@
 checks the bytes in the bucket."""
 
 import contextlib
-import functools
 import hashlib
-import os
 import random
 
 import pytest
 from test_run import Job
 
 import acached
-import rgw
 import s3proxy
 import storages
-from storages.s3 import ENCRYPTION_KEY, Minio, Rclone, Seaweed
+from storages.s3 import Ceph, EncryptingCeph, Garage, Minio, Rclone, Seaweed
 
 pytestmark = pytest.mark.full
 
@@ -53,37 +50,8 @@ done
 """
 
 
-@contextlib.contextmanager
-def ceph(workdir, is_encrypted):
-    """Ceph 16 can only encrypt all buckets."""
-    if rgw.missing_programs():
-        pytest.skip("no Ceph (contrib/install-deps --test)")
-    server = rgw.Rgw(os.path.join(workdir, "ceph"), settings=is_encrypted * (
-        'rgw_crypt_default_encryption_key = "%s"\n' % ENCRYPTION_KEY))
-    try:
-        server.start().client().create_bucket(Bucket=BUCKET)
-        yield server
-    finally:
-        server.stop()
-
-
-@contextlib.contextmanager
-def other(kind, _workdir, is_encrypted):
-    if kind.missing():
-        pytest.skip(kind.absent)
-    with storages.running(kind) as server:
-        s3 = server.client()
-        s3.create_bucket(Bucket=BUCKET)
-        if is_encrypted:
-            s3.put_bucket_encryption(
-                Bucket=BUCKET, ServerSideEncryptionConfiguration={"Rules": [{
-                    "ApplyServerSideEncryptionByDefault": {
-                        "SSEAlgorithm": "AES256"}}]})
-        yield server
-
-
-SERVERS = {"ceph": ceph, **{kind.name: functools.partial(other, kind)
-                            for kind in (Minio, Seaweed, Rclone)}}
+SERVERS = [(Ceph, False), (EncryptingCeph, True), (Minio, False), (Minio, True),
+           (Seaweed, False), (Seaweed, True), (Rclone, False), (Garage, False)]
 
 
 def digest(data):
@@ -138,17 +106,20 @@ def kill_in_the_second_save(job, s3, proxy):
         if name != "log"}.items()
 
 
-@pytest.mark.parametrize("name, is_encrypted", [
-    pytest.param(name, is_encrypted, id=name + "-encrypted" * is_encrypted)
-    for name in SERVERS for is_encrypted in (False, True)
-    if not (is_encrypted and name == "rclone")])
-def test_a_job_is_killed_and_resumes(cluster, workdir, name, is_encrypted):
+@pytest.mark.parametrize("kind, is_encrypted", SERVERS, ids=[
+    kind.name + "-encrypted" * is_encrypted for kind, is_encrypted in SERVERS])
+def test_a_job_is_killed_and_resumes(cluster, kind, is_encrypted):
+    if kind.missing():
+        pytest.skip(kind.absent)
     job = Job(cluster)
-    with SERVERS[name](workdir, is_encrypted) as server, contextlib.closing(
+    with storages.running(kind) as server, contextlib.closing(
             s3proxy.S3Proxy(server.endpoint)) as proxy:
         s3 = server.client()
+        s3.create_bucket(Bucket=BUCKET)
+        if is_encrypted:
+            server.encrypt(BUCKET)
         job.storage = ["--ufs", "s3://%s/run" % BUCKET,
-                       *acached.s3_options(proxy.endpoint)]
+                       *acached.s3_options(proxy.endpoint, *server.keys)]
         prepare(job, s3)
         kill_in_the_second_save(job, s3, proxy)
         assert job.finish(job.start(JOB), text="\n") == "3\n"

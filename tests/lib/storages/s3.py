@@ -1,8 +1,10 @@
-"""Test servers for S3: Ceph's RADOS gateway, MinIO, SeaweedFS and rclone."""
+"""Test servers for S3: Ceph's RADOS gateway, MinIO, SeaweedFS, rclone and
+Garage."""
 
 import base64
 import json
 import os
+import subprocess
 import urllib.parse
 
 import pages
@@ -100,7 +102,10 @@ class S3(Storage):
 
 
 class OtherS3(Storage):
-    """Only the server, without a bucket; the common tests run on Ceph."""
+    """Only the server, without a bucket; the common tests run on `S3`."""
+
+    keys = (rgw.ACCESS_KEY, rgw.SECRET_KEY)
+    has_tags = True
 
     @property
     def endpoint(self):
@@ -108,7 +113,45 @@ class OtherS3(Storage):
 
     def client(self):
         """A server may return 500 or 503 while it starts."""
-        return rgw.boto_client(self.endpoint, attempts=9)
+        return rgw.boto_client(self.endpoint, attempts=9, keys=self.keys)
+
+    def run(self, *argv, **env):
+        done = subprocess.run(argv, cwd=self.dir, env=rgw.clean_env() | env,
+                              capture_output=True, text=True, timeout=120)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def encrypt(self, bucket):
+        self.client().put_bucket_encryption(
+            Bucket=bucket, ServerSideEncryptionConfiguration={"Rules": [{
+                "ApplyServerSideEncryptionByDefault": {
+                    "SSEAlgorithm": "AES256"}}]})
+
+
+class Ceph(OtherS3):
+    name = "ceph"
+    needs = rgw.PROGRAMS
+    absent = "no Ceph (contrib/install-deps --test)"
+    options = {}  # of rgw.Rgw
+
+    def start(self):
+        self.server = rgw.Rgw(self.dir + "/ceph", **self.options)
+        self.port = self.server.start().port
+
+    def stop(self):
+        self.server.stop()
+
+
+class EncryptingCeph(Ceph):
+    options = {"settings":
+               'rgw_crypt_default_encryption_key = "%s"\n' % ENCRYPTION_KEY}
+
+    def encrypt(self, bucket):
+        """Ceph 16 can only encrypt all buckets."""
+
+
+class TieredCeph(Ceph):
+    options = {"storage_class": "COLD"}
 
 
 class Minio(OtherS3):
@@ -124,6 +167,29 @@ class Minio(OtherS3):
                     "MINIO_ROOT_PASSWORD": rgw.SECRET_KEY,
                     "MINIO_KMS_SECRET_KEY": "key:" + ENCRYPTION_KEY,
                     "MINIO_BROWSER": "off", "HOME": self.dir})
+
+
+class TieredMinio(Minio):
+    """It has the remote tier COLD, which is a second MinIO."""
+
+    needs = (*Minio.needs, SERVERS + "/minio_client/env/bin/mc")
+
+    def start(self):
+        self.tier = Minio(self.dir + "/tier")
+        self.tier.start()
+        self.tier.client().create_bucket(Bucket="tier")
+        super().start()
+        self.client().list_buckets()
+        self.run(self.needs[1], "--config-dir=mc", "ilm", "tier", "add",
+                 "minio", "test", "COLD", "--endpoint=" + self.tier.endpoint,
+                 "--bucket=tier", "--access-key=" + rgw.ACCESS_KEY,
+                 "--secret-key=" + rgw.SECRET_KEY, MC_UPDATE="off",
+                 MC_HOST_test="http://%s:%s@127.0.0.1:%d" % (*self.keys,
+                                                             self.port))
+
+    def stop(self):
+        super().stop()
+        self.tier.stop()
 
 
 class Seaweed(OtherS3):
@@ -155,6 +221,7 @@ class Rclone(OtherS3):
     name = "rclone"
     needs = (SERVERS + "/rclone/env/bin/rclone",)
     absent = "no rclone 1.73: contrib/install-deps --test gets it by micromamba"
+    has_tags = False
 
     def start(self):
         self.port, = rgw.free_ports(1)
@@ -163,6 +230,39 @@ class Rclone(OtherS3):
                     "--addr=127.0.0.1:%d" % self.port,
                     "--auth-key=%s,%s" % (rgw.ACCESS_KEY, rgw.SECRET_KEY),
                     "data"], self.port, {"HOME": self.dir})
+
+
+class Garage(OtherS3):
+    name = "garage"
+    needs = (SERVERS + "/garage/env/bin/garage",)
+    absent = "no Garage: contrib/install-deps --test gets it by micromamba"
+    keys = ("GK" + "0" * 24, "0" * 64)  # It accepts no other form.
+    has_tags = False
+    CONFIG = """
+        metadata_dir = "meta"
+        data_dir = "data"
+        db_engine = "sqlite"
+        replication_factor = 1
+        rpc_bind_addr = "127.0.0.1:{rpc}"
+        rpc_public_addr = "127.0.0.1:{rpc}"
+        rpc_secret = "{secret}"
+        [s3_api]
+        s3_region = "us-east-1"
+        api_bind_addr = "127.0.0.1:{port}"
+        """
+
+    def start(self):
+        self.port, rpc = rgw.free_ports(2)
+        with open(self.dir + "/garage.toml", "w") as f:
+            f.write(self.CONFIG.format(port=self.port, rpc=rpc,
+                                       secret=os.urandom(32).hex()))
+        garage = (self.needs[0], "--config=garage.toml")
+        self.spawn([*garage, "server"], self.port)
+        node = self.run(*garage, "node", "id", "--quiet").partition("@")[0]
+        self.run(*garage, "layout", "assign", "--zone=a", "--capacity=1G", node)
+        self.run(*garage, "layout", "apply", "--version=1")
+        self.run(*garage, "key", "import", "--yes", "-n", "test", *self.keys)
+        self.run(*garage, "key", "allow", "--create-bucket", "test")
 
 
 STORAGES = [S3]
