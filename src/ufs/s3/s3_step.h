@@ -214,6 +214,8 @@ bool s3_tags_follow(const struct s3_write *x);
 /* Takes the result of GetObjectTagging into x->tags or x->pending_tags.
  * Returns whether those are all tags of the source. */
 bool s3_tags_parse(struct http_step *s, int code);
+/* Adds x->tags to a PUT or a CreateMultipartUpload. */
+void s3_tags_add(const struct s3_write *x, struct http_step *s);
 /* Gives the new object x->pending_tags, and calls s3_cleanup_and_end(). */
 void s3_tags_write(struct s3_write *x);
 

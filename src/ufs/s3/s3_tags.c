@@ -1,9 +1,9 @@
 /*
  * Keeps the object tags of a copy's source, or of a put's original.
  *
- * A copy in one request inherits them, and a multipart upload restates them
- * when it begins.  On Ceph 16 neither works: a copy that replaces the metadata
- * drops the tags, and those of a multipart upload cannot be read afterwards.
+ * A copy in one request inherits them, and an upload restates them in a header.
+ * But on Ceph 16, a copy that replaces the metadata drops the tags, and those
+ * of a multipart upload cannot be read afterwards.
  * There the tags follow the object in a request of their own.  The write ends
  * only after that, so a rename still has its source if it must be repeated.
  */
@@ -69,6 +69,12 @@ bool s3_tags_parse(struct http_step *s, int code)
 				  s->answer.len);
 	}
 	return known;
+}
+
+void s3_tags_add(const struct s3_write *x, struct http_step *s)
+{
+	if (x->tags.len)
+		http_step_add(s, "x-amz-tagging", "%s", x->tags.at);
 }
 
 static void on_tags_written(struct http_step *s, int code)

@@ -5,8 +5,8 @@
  * multipart upload, with parts sent in parallel.
  *
  * Some uploads try a faster way that not every server or policy allows: a CRC
- * (s3_crc.c), or a copy in parts.  If that is rejected, the upload is aborted,
- * and the write continues with its `fallback`.
+ * (s3_crc.c), a copy in parts, or a PUT with object tags.  If that is rejected,
+ * the upload is aborted, and the write continues with its `fallback`.
  *
  * A staged put is a multipart upload that has not been completed yet.
  *
@@ -489,6 +489,7 @@ static void upload_without_tags(struct s3_write *x)
 
 static void upload_in_parts(struct s3_write *x)
 {
+	x->tagged = true;
 	x->fallback = x->tags.len ? upload_without_tags : NULL;
 	s3_begin_upload(x, x->http.w->stat.size, PART_BYTES);
 }
@@ -506,8 +507,7 @@ static void send_begin(struct s3_write *x)
 	s->root = S3_UPLOAD_ROOT;
 	text_add(&s->http.query, "uploads=");
 	s3_add_metadata(x, &s->http);
-	if (x->tags.len)
-		http_step_add(&s->http, "x-amz-tagging", "%s", x->tags.at);
+	s3_tags_add(x, &s->http);
 	if (s3_crc_offer(s))
 		x->fallback = upload_with_md5;
 	http_step_needs_cleanup(&s->http);
@@ -539,6 +539,11 @@ static void on_put(struct http_step *s, int code)
 		http_publish_start(&x->http);
 		return;
 	}
+	if (x->fallback && !s->upload.unsure && s3_step_is_rejected(s, code)) {
+		x->falls_back = true;
+		ufs_part_done(s->part, -EIO);
+		return;
+	}
 	if (!code)
 		code = s3_take_version(
 			x, s3_step_of(s)->call.http.req.answer.etag);
@@ -561,6 +566,7 @@ static void send_put(struct http_write *http)
 	give_body(s);
 	s3_crc_choose_for_put(s3_step_of(s));
 	s3_add_metadata(x, s);
+	s3_tags_add(x, s);
 	s3_step_publishes(s);
 	http_step_start(s, on_put);
 }
@@ -575,7 +581,12 @@ static void send_whole(struct ufs_part *part)
 
 static void on_whole_sent(struct ufs_parts *parts, int code)
 {
-	s3_cleanup_and_end(s3_write_of(http_write_of(parts)), code);
+	struct s3_write *x = s3_write_of(http_write_of(parts));
+
+	if (x->falls_back)
+		upload_fall_back(x);
+	else
+		s3_cleanup_and_end(x, code);
 }
 
 void s3_upload(struct s3_write *x)
@@ -583,12 +594,14 @@ void s3_upload(struct s3_write *x)
 	const struct ufs_write *w = x->http.w;
 	struct ufs_parts *parts = &x->http.parts;
 
-	if (w->stat.size > PART_BYTES || x->http.stages || x->tags.len) {
-		x->tagged = true;
+	if (w->stat.size > PART_BYTES || x->http.stages) {
 		x->streams = w->stat.size == UFS_SIZE_OPEN;
 		upload_in_parts(x);
 		return;
 	}
+	/* A multipart upload sends the tags and the condition separately, so it
+	 * shows which of them the server rejects. */
+	x->fallback = x->tags.len ? upload_in_parts : NULL;
 	parts->size = w->stat.size;
 	parts->part_size = PART_BYTES;
 	parts->send = send_whole;

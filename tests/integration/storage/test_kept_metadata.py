@@ -159,6 +159,16 @@ def test_an_edit_keeps_counted_tags(s3, workdir, counted, is_allowed) -> None:
     assert s3.get("f") == b"new" and sum(reads) == counted
     assert headers(s3, "f") == KEPT | (
         {"x-amz-tagging": "team=a"} if counted and is_allowed else {})
+    assert bool(count(s3, "begin")) != is_allowed
+
+
+def test_a_rejected_condition_costs_no_tags(s3, workdir) -> None:
+    old = s3.put("f", b"old", {"x-amz-tagging-count": "1"})
+    s3.before = refuse(Request.is_conditional, 501, "NotImplemented")
+    driver_for(s3.endpoint, workdir).put(
+        "f", b"new", edits="f", **{"if": old.etag.strip('"')})
+    assert s3.get("f") == b"new" and not s3.uploads
+    assert headers(s3, "f")["x-amz-tagging"] == "team=a"
 
 
 def test_the_key_outranks_excess_metadata(s3, workdir) -> None:
