@@ -272,6 +272,7 @@ static void keeper_recover(struct keeper *k)
 			keeper_await_drafts(k);
 		keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 		keeper_barrier(k, meeting_drain);
+		keeper_relay(k);
 	}
 	k->failed_passes += end == MEETING_UNPERSISTED;
 	if (end != MEETING_SETTLED)
@@ -579,6 +580,7 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 				       client_reset(RESET_RELEASE_DRAFTS), NULL,
 				       NULL);
 		keeper_barrier(k, meeting_drain);
+		keeper_relay(k);
 	}
 	keeper_check(k, keeper_stop_mountpoints(k));
 	if (persisted && has_drafts)
