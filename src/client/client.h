@@ -119,6 +119,7 @@ struct client_read {
 	/* When done: the bytes after the read are cached up to here; or 0. */
 	uint64_t cached_to;
 	bool unsettled; /* When done: the bytes may change, so keep no copy. */
+	uint32_t hint;  /* When done: as in the reply to `read`. */
 	uint64_t epoch; /* When done: that of the client's set of workers. */
 
 	/* private */
@@ -154,6 +155,7 @@ struct client_open {
 	/* When done: it is cached whole on this host, but a container hides the
 	 * socket through which the worker could grant it. */
 	bool near;
+	uint32_t hint; /* when done: as in the reply to `open` */
 	client_open_fn done;
 	struct err err;
 

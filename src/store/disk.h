@@ -99,6 +99,7 @@ struct entry {
 	bool is_new;        /* Its first pages may still wait for the index. */
 	bool is_ours;       /* This process has created the file (sharing.c). */
 	bool is_damaged;
+	bool ahead; /* as in struct store_req, until it is used */
 	bool pinned, partial, kept, never; /* as in struct store_rules */
 	uint8_t purpose; /* enum store_purpose; STORE_FOR_READ once used */
 	uint8_t role;    /* enum store_role */

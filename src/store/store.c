@@ -428,6 +428,8 @@ int store_file_state(struct store *s, uint64_t file,
 			.granted = e->grants > 0,
 			.stays = e->eviction == STORE_EVICTS_NEVER,
 			.unread = e->purpose != STORE_FOR_READ,
+			/* Only the purpose outlasts a restart. */
+			.ahead = e->ahead || e->purpose == STORE_FOR_PRELOAD,
 			.requested = e->requested,
 			.mount = e->mount,
 			.role = e->role,

@@ -158,6 +158,7 @@ struct store_req {
 	uint32_t mount;             /* fill: the file's mount, or 0 */
 	struct evict_place place;   /* fill: its directory, or zeros */
 	enum store_purpose purpose; /* fill */
+	bool ahead; /* fill: no program or load job has used the bytes yet */
 	struct pool_key key;  /* fill: shares the pages, unless it is zero */
 	uint64_t server_time; /* with `key`; see base/server_time.h */
 	enum store_refusal refusal; /* set by a fill */
@@ -377,6 +378,7 @@ struct store_file_state {
 	bool complete, verified, granted;
 	bool stays;     /* no eviction takes it */
 	bool unread;    /* It was preloaded or written, and not used since. */
+	bool ahead;     /* It was fetched ahead, and not used since. */
 	bool requested; /* see store_set_requested() */
 	uint32_t mount; /* 0: not known */
 	enum store_role role;

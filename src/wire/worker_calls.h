@@ -31,6 +31,7 @@
  *   as in `release`.
  * - `report_ms`: as in the reply to `release`.
  * - `fetch`: ignored.  Release 0.3.0 sets it for a file that it will read.
+ * - `hint`: an enum check_hint (version_check.h).
  */
 #define OPEN_REQUEST(F)       \
 	F(u64, id)            \
@@ -48,7 +49,8 @@
 	F(u32, replica)      \
 	F(bool, quiet)       \
 	F(u32, report_ms)    \
-	F(u64, epoch)
+	F(u64, epoch)        \
+	F(u32, hint)
 
 enum local_replica {
 	/* An ordinary open.  Unless it is `complete`, the worker keeps no local
@@ -103,6 +105,7 @@ enum local_replica {
  * - `opened`: always set, or else a client of 0.9.0 reports the open again.
  * - `key_high`, `key_low`: for `if_present`, the file's key in the worker's
  *   pool, or zeros.
+ * - `hint`: as in the reply to `open`.
  */
 #define READ_SUM_BYTES (UINT64_C(128) << 10)
 #define READ_REQUEST(F)       \
@@ -136,7 +139,8 @@ enum local_replica {
 	F(bool, opened)      \
 	F(u64, epoch)        \
 	F(u64, key_high)     \
-	F(u64, key_low)
+	F(u64, key_low)      \
+	F(u32, hint)
 
 /*
  * Reports a client's use of files.

@@ -87,6 +87,7 @@ libworker_a_SOURCES += %D%/pools/directory.c %D%/pools/serve_pool.c
 libworker_a_SOURCES += %D%/pools/holder_table.c %D%/pools/holder_table.h
 libworker_a_SOURCES += %D%/pools/pools.c %D%/pools/pools.h
 libworker_a_SOURCES += %D%/read/busiest.c %D%/read/busiest.h
+libworker_a_SOURCES += %D%/read/check_hint.c %D%/read/check_hint.h
 libworker_a_SOURCES += %D%/read/grants.c %D%/read/grants.h
 libworker_a_SOURCES += %D%/read/mappings.c %D%/read/mappings.h
 libworker_a_SOURCES += %D%/read/offer.c %D%/read/offer.h

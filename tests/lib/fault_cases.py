@@ -15,9 +15,10 @@ import collections
 # seconds   The least and the most time until that outcome, on an idle machine.
 # requests  The least and the most requests of that kind for the file or
 #           directory, including the first.  A reused connection that is reset
-#           without a response is replaced at once.  The kernel repeats a
-#           refused read, and a worker retries once more after it has asked the
-#           master for new credentials, which it does at most every 5 s.
+#           without a response is replaced at once.  An open reads first, and
+#           the kernel repeats a refused read or open.  A worker retries once
+#           more after it has asked the master for new credentials, which it
+#           does at most every 5 s.
 # options   Options of the mount.
 Case = collections.namedtuple(
     "Case", "label injected sees seconds requests options", defaults=[()])
@@ -45,7 +46,7 @@ CASES = [
          options=["s3.attempts=9"]),
     Case("403 always: expired credentials",
          {"fault": "status", "status": 403, "code": "ExpiredToken"},
-         "EACCES", seconds=(0, 0.1), requests=(2, 3),
+         "EACCES", seconds=(0, 0.1), requests=(2, 4),
          options=["s3.attempts=8"]),
     Case("403 during a read: the credentials expire",
          {"fault": "status", "status": 403, "code": "ExpiredToken", "after": 1},
@@ -53,15 +54,15 @@ CASES = [
          options=["s3.attempts=7"]),
     Case("400 always: expired credentials at Amazon",
          {"fault": "status", "status": 400, "code": "ExpiredToken"},
-         "EACCES", seconds=(0, 0.1), requests=(2, 3),
+         "EACCES", seconds=(0, 0.1), requests=(2, 4),
          options=["s3.attempts=5"]),
     Case("the object is archived",
          {"fault": "status", "status": 403, "code": "InvalidObjectState"},
-         "EACCES", seconds=(0, 0.1), requests=(2, 3),
+         "EACCES", seconds=(0, 0.1), requests=(2, 4),
          options=["s3.attempts=4"]),
     Case("404 for a listed key",
          {"fault": "status", "status": 404},
-         "ESTALE", seconds=(0, 0.1), requests=(2, 2)),
+         "ESTALE", seconds=(0, 0.1), requests=(2, 3)),
     Case("404 from a proxy in front of the storage",
          {"fault": "status", "status": 404, "code": "", "count": 2},
          "the bytes", seconds=(0.1, 0.3), requests=(3, 3)),
@@ -70,7 +71,7 @@ CASES = [
          "EIO", seconds=(0, 0.1), requests=(1, 1)),
     Case("412 PreconditionFailed",
          {"fault": "status", "status": 412},
-         "ESTALE", seconds=(0, 0.1), requests=(2, 2)),
+         "ESTALE", seconds=(0, 0.1), requests=(2, 3)),
     Case("reset before the response",
          {"fault": "reset", "count": 1},
          "the bytes", seconds=(0, 0.1), requests=(2, 2)),
@@ -106,10 +107,10 @@ CASES = [
          "the bytes", seconds=(0, 0.1), requests=(2, 2)),
     Case("Content-Length of a HEAD too large",
          {"fault": "wrong-length", "by": 10, "count": 1, "kind": "head"},
-         "ESTALE", seconds=(0, 0.1), requests=(2, 2)),
+         "the bytes", seconds=(0, 0.1), requests=(2, 2)),
     Case("Content-Length of a HEAD too small",
          {"fault": "wrong-length", "by": -10, "count": 1, "kind": "head"},
-         "ESTALE", seconds=(0, 0.1), requests=(2, 2)),
+         "the bytes", seconds=(0, 0.1), requests=(2, 2)),
     Case("corrupt bytes with an MD5, once",
          {"fault": "wrong-bytes", "count": 1},
          "the bytes", seconds=(0.05, 0.1), requests=(2, 2),

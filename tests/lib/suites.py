@@ -61,6 +61,7 @@ CI_MODULES = (
     "operations/test_restored_names.py",
     "persist/*",
     "read/test_across_files.py",
+    "read/test_first_open.py",
     "read/test_pager.py",
     "security/*",
     "storage/test_azure_l*.py",

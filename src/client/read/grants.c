@@ -422,6 +422,8 @@ static void on_near_answer(struct cluster_call *call, int code,
 			r->replica ? 0 : call->worker);
 		open->length = r->length;
 		open->complete = true;
+		if (r->hint)
+			open->hint = r->hint;
 		open->near = is_socket_hidden(c, call->worker);
 	} else if (!open->asked_home) {
 		open_at_home(open);
@@ -473,8 +475,10 @@ static void on_open_answer(struct cluster_call *call, int code,
 	if (code == ERR_NO_WORKER || code == ERR_WRONG_EPOCH ||
 	    code == ERR_NO_TICKET || code == -ESHUTDOWN)
 		code = 0;
-	if (r && !code)
+	if (r && !code) {
 		open->length = r->length;
+		open->hint = r->hint;
+	}
 	open->complete = r && !code && r->complete;
 	open->near =
 		open->complete && is_socket_hidden(open->client, call->worker);
@@ -552,6 +556,7 @@ void client_open(struct client *c, struct client_open *open,
 	open->call.wait = CLUSTER_WAIT_NOTHING;
 	open->late = open->asked_near = open->asked_home = false;
 	open->complete = open->near = false;
+	open->hint = 0;
 	list_init(&open->limit.link);
 	g = map_get(&c->grants, open->id);
 	if (g) {

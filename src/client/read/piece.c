@@ -166,6 +166,8 @@ static void record_reply(struct read_piece *p, struct cluster_call *call,
 	cluster_note_epoch(call, reply->epoch);
 	p->missed |= reply->source != SOURCE_LOCAL;
 	p->unsettled |= reply->unsettled;
+	if (reply->hint)
+		p->hint = reply->hint;
 	if (reply->rest_cached)
 		p->cached_to = (piece_block(p).index + UINT64_C(1)) *
 			       p->client->cluster.set.block_size;

@@ -30,6 +30,7 @@ struct read_piece {
 	size_t got;
 	uint32_t cached_by;     /* see struct client_read */
 	uint64_t cached_to;     /* the same */
+	uint32_t hint;          /* the same */
 	bool missed, unsettled; /* the same */
 
 	/* private */

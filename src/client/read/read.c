@@ -143,6 +143,8 @@ static void on_piece(struct read_piece *p, int code, const struct err *err)
 	}
 	s->read->missed |= p->missed;
 	s->read->unsettled |= p->unsettled;
+	if (p == s->pieces)
+		s->read->hint = p->hint;
 	if (p == &s->pieces[s->n - 1])
 		s->read->cached_to = p->cached_to;
 	if (p->cached_by) {
@@ -162,6 +164,9 @@ static void read_remote(struct client *c, struct client_read *read, size_t len)
 	unsigned i, n = count_pieces(c, read->offset, len);
 	struct read_state *s = state_new(read, n);
 	uint64_t offset = read->offset;
+	/* Otherwise a read that reaches the end of the file counts in full. */
+	const bool ends_early =
+		read->intent.run.ends && read->intent.run.until < read->length;
 
 	for (i = 0; i < n; i++) {
 		s->pieces[i] = (struct read_piece){
@@ -179,7 +184,7 @@ static void read_remote(struct client *c, struct client_read *read, size_t len)
 		offset += s->pieces[i].len;
 		len -= s->pieces[i].len;
 		s->pieces[i].intent.speculative =
-			offset < read->length
+			offset < read->length || ends_early
 				? excess(read->intent.speculative, len)
 				: 0;
 	}
@@ -245,6 +250,7 @@ void client_read(struct client *c, struct client_read *read,
 	read->done = done;
 	read->cached_by = 0;
 	read->cached_to = 0;
+	read->hint = 0;
 	read->missed = read->unsettled = false;
 	read->err.code = 0;
 	read->err.msg[0] = '\0';

@@ -76,6 +76,17 @@ bool access_is_named_like_weights(const char *name)
 	return false;
 }
 
+bool access_is_named_like_footer_first(const char *name)
+{
+	static const char *const suffixes[] = { ".parquet", ".orc", ".zip" };
+	const char *suffix = strrchr(name, '.');
+
+	for (size_t i = 0; suffix && i < ARRAY_SIZE(suffixes); i++)
+		if (strcmp(suffix, suffixes[i]) == 0)
+			return true;
+	return false;
+}
+
 uint32_t access_hash_directory(uint32_t hash, const char *path, size_t len)
 {
 	for (size_t i = 0; i < len; i++)
@@ -394,6 +405,27 @@ static uint64_t history_predict(const struct access_history *h,
 		pause = most(pause, h->samples[i].pause);
 	length = history_median(h, r, pause);
 	return length || !pause ? length : history_median(h, r, 0);
+}
+
+/* The run is expected to begin as the latest one from a file's start did. */
+struct read_prediction access_pattern_predict_start(
+	const struct access_pattern *p)
+{
+	const struct access_history *h = p->history;
+	struct access_run r = { .id = h->runs + 1, .history_at = h->reads + 1 };
+
+	for (unsigned i = 0; i < ACCESS_SAMPLES && !r.end; i++) {
+		const struct access_sample *s =
+			&h->samples[(h->runs - i) % ACCESS_SAMPLES];
+
+		if (s->from_start)
+			r.end = r.first_len = s->first_len;
+	}
+
+	const uint64_t length = r.end ? history_predict(h, &r) : 0;
+
+	return (struct read_prediction){ .until = least(length, p->length),
+					 .ends = length >= p->length };
 }
 
 /* ---- advice ---- */

@@ -83,6 +83,8 @@ void access_history_set_key(struct access_history *h, uint64_t key);
 uint32_t access_hash_directory(uint32_t hash, const char *path, size_t len);
 
 bool access_is_named_like_weights(const char *name);
+/* Whether programs begin to read such a file at its end. */
+bool access_is_named_like_footer_first(const char *name);
 
 /* The suffix of `name` gives the first guess.  A caller that sees the reads of
  * only some blocks passes their size, and otherwise 0.  `history` must outlive
@@ -91,6 +93,11 @@ void access_pattern_init(struct access_pattern *p,
 			 struct access_history *history, const char *name,
 			 uint64_t length, uint64_t block_size);
 void access_pattern_close(struct access_pattern *p);
+
+/* Returns what the history predicts for a run from the start of the file, with
+ * a `span` of 0.  `until` is 0 if there is no precedent. */
+struct read_prediction access_pattern_predict_start(
+	const struct access_pattern *p);
 
 /* Records a read, which must be within the file and not empty. */
 struct access_advice access_pattern_note_read(struct access_pattern *p,

@@ -191,6 +191,16 @@ void retry_end(struct retries *t, pid_t thread)
 		retry_free(t, r);
 }
 
+bool retry_end_if_missed(struct retries *t, pid_t thread)
+{
+	const struct retry *r = retry_find(t, thread);
+
+	if (!thread || !r || !r->has_missed)
+		return false;
+	retry_end(t, thread);
+	return true;
+}
+
 void retry_expect_writer(struct retries *t, pid_t thread, uint64_t ino)
 {
 	struct retry *r = retry_find(t, thread);

@@ -65,7 +65,9 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 
 	if (k->attr.id && lookup_refuse(req, parent, name, &k->attr))
 		return;
-	if (k->attr.id && intent == INTENT_WRITING)
+	if (k->attr.id && intent == INTENT_WRITING &&
+	    !retry_end_if_missed(&meta->coherence->retries,
+				 fuse_req_ctx(req)->pid))
 		coherence_reserve_node(meta->coherence, fuse_req_ctx(req)->pid,
 				       &k->attr);
 	if (k->attr.id) {

@@ -233,6 +233,7 @@ static void on_pulled(void *owner, enum pull_result result)
 
 	file_end_pulling(a);
 	a->pull_hit = result == PULL_HIT;
+	a->is_unchecked = a->pull && pull_is_unchecked(a->pull);
 	if (o) {
 		o->near = result == PULL_UNNEEDED ? o->near + 1 : 0;
 		o->warm = result == PULL_MISS ? 0 : o->warm;
@@ -375,6 +376,16 @@ bool prefetch_has(const struct prefetch *p, uint64_t id)
 	return !may_be_overwritten(a) ||
 	       (!a->pulling && pull_len(a) == a->name.attr.length &&
 		(a->pull_hit || a->fetch.is_cached));
+}
+
+bool prefetch_take_unchecked(struct prefetch *p, uint64_t id)
+{
+	struct prefetch_file *a = map_get(&p->by_id, id);
+
+	if (!a || !a->is_unchecked)
+		return false;
+	a->is_unchecked = false;
+	return true;
 }
 
 bool prefetch_serve(struct prefetch *p, fuse_req_t req, fuse_ino_t node,

@@ -93,6 +93,7 @@ struct prefetch_file {
 	uint64_t pulled_ms; /* when that began */
 	bool pulling;       /* its result has not come */
 	bool pull_hit;
+	bool is_unchecked; /* see prefetch_take_unchecked() */
 };
 
 /* ---- prefetch.c ---- */

@@ -64,6 +64,9 @@ void prefetch_read_done(struct prefetch *p, uint64_t id, uint64_t end);
 bool prefetch_is_listed(const struct prefetch *p, uint64_t id);
 /* Whether the file is being pulled or has been, and its open needs no call. */
 bool prefetch_has(const struct prefetch *p, uint64_t id);
+/* Whether a worker has said HINT_COMPARE to the file's pull, in place of the
+ * program's open.  Only the first caller gets true. */
+bool prefetch_take_unchecked(struct prefetch *p, uint64_t id);
 /* Returns true if a pull answers this READ, now or later.  It must end within
  * the file. */
 bool prefetch_serve(struct prefetch *p, fuse_req_t req, fuse_ino_t node,

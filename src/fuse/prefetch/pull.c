@@ -10,6 +10,7 @@
 #include "fuse/session/wait.h"
 #include "runtime/memory/buffer.h"
 #include "runtime/report/metrics.h"
+#include "wire/version_check.h"
 
 enum pull_state {
 	PULL_PROBING, /* the kernel is being asked */
@@ -153,6 +154,12 @@ static void on_read_cancel(struct wait *w)
 bool pull_has_begun(const struct pull *p)
 {
 	return p->state == PULL_READING || p->state == PULL_HOLDING;
+}
+
+bool pull_is_unchecked(const struct pull *p)
+{
+	return p->open.hint == HINT_COMPARE ||
+	       p->remote.read.hint == HINT_COMPARE;
 }
 
 bool pull_serve(struct pull *p, fuse_req_t req, fuse_ino_t node, size_t size,

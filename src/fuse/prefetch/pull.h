@@ -42,6 +42,8 @@ void pull_note_probe(struct pull *p, bool cached);
 
 /* Whether it has the bytes, or has requested them. */
 bool pull_has_begun(const struct pull *p);
+/* After `done`: whether a worker has said HINT_COMPARE. */
+bool pull_is_unchecked(const struct pull *p);
 /* Returns true if it answers the READ, now or later.  It may call
  * prefetch_released() before it returns. */
 bool pull_serve(struct pull *p, fuse_req_t req, fuse_ino_t node, size_t size,

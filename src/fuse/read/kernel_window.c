@@ -100,6 +100,16 @@ bool kernel_window_choose(struct kernel_window *w, const struct attr *file)
 	return false;
 }
 
+bool kernel_window_will_be_large(struct kernel_window *w,
+				 const struct attr *file)
+{
+	if (!is_weights(w->view, file))
+		return false;
+	if (!w->kib) /* This sets `fd`. */
+		kernel_window_set(w, SMALL_KIB);
+	return w->fd >= 0;
+}
+
 uint64_t kernel_window_excess(struct kernel_window *w, uint64_t id,
 			      uint64_t offset, size_t len)
 {

@@ -18,6 +18,9 @@ struct kernel_window *kernel_window_new(const struct fs_view *view);
 /* Call before the reply to a read-only OPEN.  Returns whether the file has
  * model weights. */
 bool kernel_window_choose(struct kernel_window *w, const struct attr *file);
+/* Whether the file's open will get the large window. */
+bool kernel_window_will_be_large(struct kernel_window *w,
+				 const struct attr *file);
 /* Returns how many bytes of a READ for the page cache the kernel may have added
  * to the program's first read at that place.  FUSE does not say so. */
 uint64_t kernel_window_excess(struct kernel_window *w, uint64_t id,

@@ -17,6 +17,7 @@
 #include "fuse/session/wait.h"
 #include "runtime/report/metrics.h"
 #include "wire/file_cached.h"
+#include "wire/version_check.h"
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
  * known, then for the worker, and then for the check of an uncached version. */
@@ -27,6 +28,7 @@ struct pending_open {
 	fuse_ino_t node;
 	uint64_t unique;
 	enum { AWAITS_GETATTR, AWAITS_OPEN, AWAITS_CHECK } state;
+	bool is_ahead; /* as in struct version_check */
 	struct cluster_call getattr;
 	struct client_open open;
 	struct version_check check;
@@ -158,8 +160,13 @@ static void open_end(struct pending_open *o, int code)
 
 static void on_checked(struct version_check *c, bool is_stale)
 {
-	open_end(container_of(c, struct pending_open, check),
-		 is_stale || c->step == CHECK_REFUSED ? -ESTALE : 0);
+	struct pending_open *o = container_of(c, struct pending_open, check);
+	const bool is_gone = is_stale || c->step == CHECK_REFUSED;
+
+	if (is_gone && o->wait.req)
+		retry_end_if_missed(&o->reads->coherence->retries,
+				    fuse_req_ctx(o->wait.req)->pid);
+	open_end(o, is_gone ? -ESTALE : 0);
 }
 
 /* Returns whether a check has begun.  O_DIRECT allows no read ahead of the
@@ -176,6 +183,7 @@ static bool open_check(struct pending_open *o, enum version_check_step step,
 					   .id = o->open.id,
 					   .step = step,
 					   .opens = opens,
+					   .is_ahead = o->is_ahead,
 					   .done = on_checked };
 	return o->wait.req && version_check_begin(&o->check);
 }
@@ -188,8 +196,12 @@ static void on_open(struct client_open *open, int code)
 
 	if (!code && o->wait.req)
 		deferred_open_count(o->reads, open->id, open->complete);
-	if (!code && !open->complete &&
-	    open_check(o, has_worker ? CHECK_READ : CHECK_COMPARE, false))
+	o->is_ahead |= open->hint == HINT_COMPARE;
+	if (!code &&
+	    (o->is_ahead || (!open->complete && open->hint != HINT_SKIP)) &&
+	    open_check(o,
+		       has_worker && !o->is_ahead ? CHECK_READ : CHECK_COMPARE,
+		       false))
 		return;
 	if (code != -ESTALE || !open_check(o, CHECK_REFUSED, false))
 		open_end(o, code);
@@ -203,7 +215,8 @@ static void open_at_worker(struct pending_open *o)
 
 	o->open.id = view_id(o->reads->view, o->node);
 	o->open.length = known ? a.length : UINT64_MAX;
-	if (known && deferred_open_read_suffices(o->reads, &a) &&
+	if (known && !o->is_ahead &&
+	    deferred_open_read_suffices(o->reads, &a) &&
 	    open_check(o, CHECK_READ, true)) {
 		client_opens_without_replica(client, a.id, a.length);
 		return;
@@ -300,16 +313,20 @@ static void open_begin(fuse_req_t req, fuse_ino_t ino,
 {
 	struct fs_reads *reads = reads_of(req);
 	const uint64_t id = view_id(reads->view, ino);
+	const bool is_ahead = prefetch_take_unchecked(reads->prefetch, id) ||
+			      version_check_doubts(reads, id);
 	struct pending_open *o;
 
 	prefetch_opened(reads->prefetch, id);
 	across_note_open(reads->across, id, (uint64_t)fuse_req_ctx(req)->pid);
-	if (known && client_grant_open(reads->env->client, id)) {
-		metric_add(METRIC_opens_local, 1);
-		fs_reply_open(req, ino, fi, unique);
-		return;
-	}
-	if (known && deferred_open_defer(reads, id)) {
+
+	const bool is_granted =
+		known && client_grant_open(reads->env->client, id);
+	const bool needs_worker =
+		!is_granted && !(known && deferred_open_defer(reads, id));
+
+	metric_add(METRIC_opens_local, is_granted);
+	if (!needs_worker && !is_ahead) {
 		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
@@ -322,6 +339,8 @@ static void open_begin(fuse_req_t req, fuse_ino_t ino,
 	o->fi = *fi;
 	o->node = ino;
 	o->unique = unique;
+	o->open.id = id;
+	o->is_ahead = is_ahead;
 	if (!wait_init(&o->wait, reads->env->loop, req, on_open_cancel)) {
 		free(o);
 		return;
@@ -331,8 +350,10 @@ static void open_begin(fuse_req_t req, fuse_ino_t ino,
 	if (!known)
 		client_run(reads->env->client, &o->getattr,
 			   client_getattr(id, 0), on_attr);
-	else
+	else if (needs_worker)
 		open_at_worker(o);
+	else if (!open_check(o, CHECK_COMPARE, false))
+		open_end(o, 0);
 }
 
 /* On a pool's thread. */

@@ -83,6 +83,7 @@ void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 	};
 	passthrough_init(&reads->passthrough);
 	list_init(&reads->probing_opens);
+	list_init(&reads->version_checks.ahead);
 	reads->streams =
 		read_streams_new(reads->env->loop, reads->loops, stream_memory);
 	reads->direct_io = direct_io_new(reads->view);

@@ -32,6 +32,7 @@
 #define LONG_READ  (4 * STREAM_PAGE)
 #define WINDOW_MIN (2 * CHUNK_MAX)
 #define WINDOW_MAX (32 * CHUNK_MAX)
+#define FOOTER     (STREAM_PAGE / 2) /* what programs read to find a footer */
 /* A read may arrive after reads that are this far ahead of it. */
 #define LAG (4 * CHUNK_MAX)
 
@@ -44,6 +45,7 @@ enum {
 	FORGET_MS = 120000, /* frees a stream, which remembers such losses */
 	SWEEP_MS = 1000,
 	UNSETTLED_MS = 200, /* from the arrival of such a head to its read */
+	HEAD_GUESSES = 16,  /* see read_streams.head_guesses */
 	PAUSE_MS = 1000,    /* without read-ahead, after a chunk has failed */
 };
 
@@ -55,6 +57,9 @@ struct read_streams {
 	struct map by_id;
 	struct list streams, chunks; /* least recently used first */
 	struct timer sweep;          /* runs while there are streams */
+	/* The opens that have started read-ahead since a program last read such
+	 * a file.  They are limited, as a program may read nothing. */
+	unsigned head_guesses;
 	/* Large files count as alike by their directory and suffix, and small
 	 * ones by their size. */
 	struct access_history by_name[251], by_size[32];
@@ -72,6 +77,8 @@ struct read_stream {
 	uint64_t quickest_ms;            /* of a chunk */
 	uint64_t cached_from, cached_to; /* according to the latest reply */
 	uint64_t used_ms, paused_until_ms;
+	uint64_t head_at;     /* see stream_read_head() */
+	bool is_head_guessed; /* counted in head_guesses, and not read yet */
 	bool is_weights;
 };
 
@@ -181,6 +188,7 @@ static enum stream_result stream_read_poll(struct stream_read *r)
 		}
 		assert(c->offset <= at && at < c->end);
 		r->missed |= c->remote.read.missed;
+		r->hint = c->remote.read.hint;
 		r->parts[i] = (struct iovec){
 			(char *)c->remote.read.buf + (at - c->offset),
 			least(c->end, r->offset + r->len) - at,
@@ -310,7 +318,7 @@ struct stream_plan {
 	struct read_stream *stream;
 	const struct stream_read *read;
 	struct access_advice advice;
-	bool backward;
+	bool backward, is_head;
 	uint64_t lead;      /* The bytes up to this distance have chunks. */
 	uint64_t cached_to; /* the greatest of those chunks */
 };
@@ -359,7 +367,8 @@ static struct read_intent plan_intent(const struct stream_plan *p,
 	struct read_intent intent = { .run = p->advice.prediction };
 
 	intent.run.span = most(intent.run.span + lead, to - from);
-	if (!p->backward && (!intent.run.ends || to < intent.run.until))
+	if (!p->backward &&
+	    (!intent.run.ends || to < intent.run.until || p->is_head))
 		intent.speculative =
 			excess(to + p->read->excess, p->advice.edge);
 	return intent;
@@ -374,6 +383,7 @@ static struct stream_chunk *chunk_start(const struct stream_plan *p,
 	c->all = s->all;
 	c->stream = s;
 	c->refs = 1;
+	c->is_head = p->is_head;
 	c->run = p->advice.run;
 	c->offset = from;
 	c->end = to;
@@ -586,6 +596,8 @@ static void stream_init_pattern(struct read_stream *s, struct stream_read *r)
 	access_pattern_init(&s->pattern, history, name ? name : "", r->length,
 			    0);
 	s->is_weights = name && access_is_named_like_weights(name);
+	if (name && access_is_named_like_footer_first(name))
+		s->head_at = (r->length - FOOTER) / STREAM_PAGE * STREAM_PAGE;
 	free(name);
 }
 
@@ -617,7 +629,7 @@ static struct read_stream *stream_for(struct read_streams *all,
 				      struct stream_read *r)
 {
 	struct read_stream *s = map_get(&all->by_id, r->id);
-	struct stream_chunk *head = s ? chunk_at(s, 0) : NULL;
+	struct stream_chunk *head = s ? chunk_at(s, s->head_at) : NULL;
 
 	if (head && head->state == CHUNK_READY && head->remote.read.unsettled &&
 	    loop_now_ms(all->loop) >= head->ended_ms + UNSETTLED_MS)
@@ -632,29 +644,83 @@ static struct read_stream *stream_for(struct read_streams *all,
 	return s;
 }
 
+/* Returns the run that the first read would predict.  Without a precedent,
+ * weights are expected to be mapped, and a page fault with the large window
+ * fetches a unit. */
+static struct read_prediction stream_predict_head(const struct read_stream *s,
+						  const struct stream_read *r)
+{
+	if (r->offset)
+		return (struct read_prediction){ 0 };
+
+	struct read_prediction run = access_pattern_predict_start(&s->pattern);
+
+	/* Small files that count as alike differ in size by less than that. */
+	if (run.until && run.until <= least(r->length / 4, STREAM_PAGE))
+		return (struct read_prediction){ .until = run.until,
+						 .ends = true };
+	if (r->length <= ACCESS_UNIT || s->all->head_guesses >= HEAD_GUESSES)
+		return (struct read_prediction){ 0 };
+	if (!run.until && r->has_large_window)
+		run.until = ACCESS_UNIT;
+	return run;
+}
+
+/* Requests what the first read would request, so that waiting for the head adds
+ * no round trip.  Returns NULL if memory is short. */
+static struct stream_chunk *stream_start_head(struct read_stream *s,
+					      struct stream_read *r)
+{
+	struct read_streams *all = s->all;
+	struct stream_plan p = {
+		.stream = s,
+		.read = r,
+		.is_head = true,
+		.advice = { .edge = r->offset,
+			    .prediction = stream_predict_head(s, r) },
+	};
+	const uint64_t rest = r->length - r->offset;
+	const uint64_t until = p.advice.prediction.until;
+	const bool is_long = rest <= CHUNK_MAX ||
+			     (r->has_large_window && until >= CHUNK_MAX);
+
+	r->len = STREAM_PAGE;
+	while (is_long && r->len < CHUNK_MAX &&
+	       !chunk_at(s, r->offset + r->len))
+		r->len += STREAM_PAGE;
+	r->len = least(r->len, rest);
+	chunks_reclaim(all, 2 * buffer_cost(r->len));
+	if (all->held + 2 * buffer_cost(r->len) > all->memory)
+		return NULL;
+	s->is_head_guessed = until > r->len;
+	all->head_guesses += s->is_head_guessed;
+	/* The worker never sees the reads of the head, so tell it how much the
+	 * program is expected to read.  The kernel asks for up to four times
+	 * that, and only the program's bytes may start a preload. */
+	p.advice.edge += (until ? least(until, r->len) : r->len) / 4;
+	return chunk_start(&p, r->offset, r->offset + r->len);
+}
+
 /* The access pattern does not see it, as the program may start elsewhere. */
 enum stream_result stream_read_head(struct read_streams *all,
 				    struct stream_read *r)
 {
-	struct stream_plan p = { .stream = stream_for(all, r), .read = r };
-	struct stream_chunk *c = chunk_at(p.stream, 0);
+	struct read_stream *s = stream_for(all, r);
+	struct stream_chunk *c = chunk_at(s, s->head_at);
 
-	assert(!r->offset && r->length);
-	r->len = r->length <= CHUNK_MAX ? r->length : STREAM_PAGE;
+	assert(r->length);
+	r->offset = s->head_at;
 	/* Bytes from before this open prove nothing about the version. */
 	if (c && c->state == CHUNK_READY) {
 		chunk_drop(c);
 		c = NULL;
 	}
-	if (!c) {
-		chunks_reclaim(all, 2 * buffer_cost(r->len));
-		if (all->held + 2 * buffer_cost(r->len) > all->memory)
-			return STREAM_DECLINED;
-		c = chunk_start(&p, 0, r->len);
-		c->is_head = true;
-	}
+	if (!c)
+		c = stream_start_head(s, r);
+	if (!c)
+		return STREAM_DECLINED;
 	chunk_touch(c);
-	r->len = c->end;
+	r->len = c->end - r->offset;
 	r->chunks[r->n_parts++] = c;
 	c->refs++;
 	return stream_read_poll(r);
@@ -675,6 +741,9 @@ enum stream_result stream_read_begin(struct read_streams *all,
 	struct read_intent kernel = { 0 };
 
 	all->clock += r->len;
+	if (s->is_head_guessed && !r->offset)
+		all->head_guesses = 0;
+	s->is_head_guessed = false;
 	s->longest_read = most(s->longest_read, r->len);
 	p.cached_to = r->offset >= s->cached_from ? s->cached_to : 0;
 	/* In a stream, the kernel is up to two windows ahead of the program. */

@@ -59,7 +59,8 @@ struct stream_read {
 	size_t len; /* not 0, and within the file */
 	bool opens; /* as in struct client_read */
 	bool paged; /* It fills the page cache, so the kernel reads ahead. */
-	uint64_t excess; /* from kernel_window_excess() */
+	bool has_large_window; /* for a head: see kernel_window.h */
+	uint64_t excess;       /* from kernel_window_excess() */
 	/* Returns whether the home of the range is on this host. */
 	bool (*is_near)(const struct stream_read *r);
 	/* Like names_copy_name(), for the directory `*at`, or for this file if
@@ -71,6 +72,7 @@ struct stream_read {
 	bool in_order; /* It belongs to a long or complete pass over the file.
 			*/
 	bool missed;   /* as in struct client_read */
+	uint32_t hint; /* likewise, of its last part */
 	const struct err *err; /* with STREAM_TIMED_OUT, during `done` */
 	int code;              /* the error of a chunk that it has waited for */
 	unsigned n_parts;
@@ -84,8 +86,9 @@ struct stream_read {
 enum stream_result stream_read_begin(struct read_streams *all,
 				     struct stream_read *r) MUST_CHECK;
 /* Like stream_read_begin(), but for the head of a file that is being opened.
- * It sets `len` itself, and leaves the bytes for the first read.  It declines
- * if memory is short, and is never ready at once. */
+ * The head is the range that the first read is expected to need, which may be a
+ * footer.  It sets `offset` and `len` itself, and leaves the bytes for that
+ * read.  It declines if memory is short, and is never ready at once. */
 enum stream_result stream_read_head(struct read_streams *all,
 				    struct stream_read *r) MUST_CHECK;
 bool read_streams_have_head(const struct read_streams *all, uint64_t id);

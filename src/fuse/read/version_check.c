@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "core/policy/access_pattern.h"
+#include "fuse/read/kernel_window.h"
 #include "fuse/read/reads.h"
 #include "wire/version_check.h"
 
@@ -13,9 +14,7 @@ enum {
 	READ_LIMIT_MS = 10000,
 	COMPARE_LIMIT_MS = 2000,
 	PAUSE_MS = 10000,
-	/* How long a result holds.  Programs open a file for each record. */
-	COMPARED_MS = 1000,
-	CACHED_MS = 60000,
+	CACHED_MS = 60000, /* how long a file counts as fully cached */
 };
 
 static struct checked_version *check_slot(struct fs_reads *reads, uint64_t id)
@@ -55,6 +54,14 @@ bool version_check_is_due(struct fs_reads *reads, uint64_t id)
 	       check_age_ms(reads, id) >= check_slot(reads, id)->valid_ms;
 }
 
+bool version_check_doubts(const struct fs_reads *reads, uint64_t id)
+{
+	FOR_EACH (struct version_check, c, &reads->version_checks.ahead, link)
+		if (c->id == id)
+			return true;
+	return false;
+}
+
 /* ---- asking the leader ---- */
 
 static void check_on_compared(struct cluster_call *call, int code,
@@ -65,9 +72,11 @@ static void check_on_compared(struct cluster_call *call, int code,
 	const struct getattr_reply *r = reply;
 
 	loop_timer_stop(&c->limit);
+	list_remove(&c->link);
 	if (!code)
-		check_remember(c, r->attr.flags & ATTR_REPLACEABLE ? COMPARED_MS
-								   : CACHED_MS);
+		check_remember(c, r->attr.flags & ATTR_REPLACEABLE
+					  ? VERSION_CHECK_MS
+					  : CACHED_MS);
 	c->done(c, code == -ESTALE);
 }
 
@@ -88,13 +97,18 @@ static bool check_compare(struct version_check *c, bool refused)
 	    loop_now_ms(env->loop) < c->reads->version_checks.paused_until_ms)
 		return false;
 	c->is_calling = true;
+	list_init(&c->link);
+	if (c->is_ahead)
+		list_push_back(&c->reads->version_checks.ahead, &c->link);
 	loop_timer_start(env->loop, &c->limit,
 			 refused ? READ_LIMIT_MS : COMPARE_LIMIT_MS,
 			 check_on_compare_late);
 	client_run(env->client, &c->call,
-		   client_getattr_settled(c->id, 0,
-					  refused ? SETTLE_REFUSED
-						  : ATTR_REPLACEABLE),
+		   client_getattr_settled(
+			   c->id, 0,
+			   refused ? SETTLE_REFUSED
+				   : ATTR_REPLACEABLE |
+					     (c->is_ahead ? SETTLE_AHEAD : 0)),
 		   check_on_compared);
 	return true;
 }
@@ -106,12 +120,15 @@ static void check_on_read(struct stream_read *r, enum stream_result result)
 	struct version_check *c = container_of(r, struct version_check, head);
 	const bool hit = result == STREAM_READY && !r->missed;
 	const bool refused = r->code == -ESTALE;
+	const bool rest_is_unproven =
+		hit && r->len < r->length && r->hint != HINT_SKIP;
 
 	loop_timer_stop(&c->limit);
 	stream_read_end(r);
 	if (c->opens)
 		deferred_open_count(c->reads, c->id, hit);
-	if ((refused || (hit && r->len < r->length)) &&
+	c->is_ahead |= r->hint == HINT_COMPARE;
+	if ((refused || rest_is_unproven || c->is_ahead) &&
 	    check_compare(c, refused))
 		return;
 	check_remember(c, 0);
@@ -136,14 +153,19 @@ static char *check_copy_name(struct stream_read *r, uint64_t *at)
 bool version_check_begin(struct version_check *c)
 {
 	struct fs_reads *reads = c->reads;
+	struct attr a;
 
-	if (c->step == CHECK_REFUSED ? !check_applies(reads, c->id)
-				     : !version_check_is_due(reads, c->id))
+	if (c->step == CHECK_REFUSED || c->is_ahead
+		    ? !check_applies(reads, c->id)
+		    : !version_check_is_due(reads, c->id))
 		return false;
 	c->head = (struct stream_read){
 		.id = c->id,
 		.length = view_length(reads->view, c->id),
 		.opens = c->opens,
+		.has_large_window =
+			view_known(reads->view, c->id, &a) &&
+			kernel_window_will_be_large(reads->kernel_window, &a),
 		.copy_name = check_copy_name,
 		.done = check_on_read,
 	};

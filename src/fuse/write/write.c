@@ -200,9 +200,13 @@ static void open_check_version(struct request *r)
 {
 	struct checked_open *o = mem_alloc(sizeof(*o));
 
+	retry_end_if_missed(&r->modules->coherence->retries,
+			    fuse_req_ctx(r->req)->pid);
 	o->check = (struct version_check){ .reads = r->modules->reads,
 					   .id = view_id(r->view, r->node),
-					   .step = CHECK_COMPARE,
+					   .step = r->fi.flags & O_DIRECT
+							   ? CHECK_COMPARE
+							   : CHECK_READ,
 					   .done = open_on_checked };
 	if (version_check_begin(&o->check)) {
 		o->request = request_hold(r);

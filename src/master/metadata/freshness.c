@@ -10,7 +10,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/hub_options.h"
 #include "base/mem.h"
+#include "base/snapshot_mount.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/tree/restored.h"
 #include "master/metadata/listing.h"
@@ -96,7 +98,8 @@ void freshness_forget(struct freshness *f, uint32_t mount)
 	free(map_remove(&f->mounts, mount));
 }
 
-/* With an interval of 0, the lookup of each open has just checked the file. */
+/* With an interval of 0, the lookup of each open has just checked the file.
+ * Snapshots and commits of the Hub never change. */
 bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount)
 {
 	const uint64_t interval_ms = own_options_of(ns, mount).sync_interval_ms;
@@ -104,6 +107,15 @@ bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount)
 
 	if (interval_ms != SYNC_NEVER)
 		return interval_ms > 0;
+	return !namespace_mount(ns, mount, &v) &&
+	       !uri_is_snapshot(v.uri.ptr, v.uri.len) &&
+	       !hub_has_uri(v.uri.ptr, v.uri.len);
+}
+
+bool freshness_mount_is_directory(const struct namespace *ns, uint32_t mount)
+{
+	struct mount_view v;
+
 	return !namespace_mount(ns, mount, &v) && v.uri.len > strlen("file:") &&
 	       memcmp(v.uri.ptr, "file:", strlen("file:")) == 0;
 }

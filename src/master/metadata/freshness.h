@@ -56,6 +56,8 @@ bool freshness_may_query(struct loader *l, uint32_t mount);
  * the second is for followers. */
 bool freshness_is_replaceable(const struct loader *l, uint32_t mount);
 bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount);
+/* Whether the mount is on file://. */
+bool freshness_mount_is_directory(const struct namespace *ns, uint32_t mount);
 /* Records that a lookup sent at `asked_ms` has refreshed the name with this
  * hash. */
 void freshness_note(struct loader *l, uint64_t hash, uint64_t asked_ms);

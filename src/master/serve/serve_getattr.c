@@ -84,6 +84,10 @@ static bool getattr_must_compare(const struct getattr_op *op,
 	    !S_ISREG(v->mode) || v->persistence != PERSISTED ||
 	    !freshness_is_replaceable(&t->loader, v->mount))
 		return false;
+	if ((op->req->settle & SETTLE_AHEAD) &&
+	    freshness_mount_is_directory(journal_namespace(t->o.journal),
+					 v->mount))
+		return true;
 	workers_having(&t->workers, v, &holder, 1, &cached);
 	return (op->req->settle & SETTLE_REFUSED) ||
 	       (cached != CACHED_ALL && cached_bytes_of(t, v) < v->length);

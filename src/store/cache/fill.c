@@ -72,6 +72,7 @@ static void make_entry_locked(struct fill *f)
 	e->seq = f->dir->store->next_seq++;
 	e->verified = true;
 	e->may_cut = true;
+	e->ahead = f->req->ahead;
 	use_begin_locked(e, f->req->mount, &f->req->place, f->req->purpose);
 	rules_put_locked(e, &f->req->rules);
 	e->kept = f->is_kept;

@@ -458,6 +458,11 @@ static ssize_t sharing_read_work(struct task *t)
 
 	r->found = pool_read(r->req.store->pool, &range, r->req.server_time,
 			     r->req.buf);
+	r->is_whole =
+		r->found.head == range.len &&
+		(range.len == range.size ||
+		 ((!range.offset || range.offset + range.len == range.size) &&
+		  pool_has_all(r->req.store->pool, range.key, range.size)));
 	return (ssize_t)r->found.head;
 }
 

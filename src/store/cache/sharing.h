@@ -19,6 +19,8 @@ int store_pool(const struct store *s);
 struct store_pool_read {
 	struct store_req req; /* loop, key, file_size, offset, len and buf */
 	struct pool_found found;
+	/* The range is at an end of the file, and all pages are published. */
+	bool is_whole;
 };
 
 /* Runs pool_read() on a disk thread.  The result is `found.head`. */

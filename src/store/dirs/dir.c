@@ -115,6 +115,7 @@ void dir_replace_locked(struct entry *old, struct entry *by)
 	by->requested = old->requested;
 	by->mount = old->mount;
 	by->purpose = old->purpose;
+	by->ahead = old->ahead;
 	by->node.used_ms = old->node.used_ms;
 	rules_put_locked(by, &rules);
 	by->dir->entry_bytes -= by->used;

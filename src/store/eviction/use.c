@@ -127,6 +127,7 @@ static bool use_entry_locked(struct entry *e, uint64_t offset, uint64_t len)
 	};
 
 	e->purpose = STORE_FOR_READ;
+	e->ahead = false;
 	e->n_copied = 0;
 	e->dir->recency.changed_ms = read.now_ms;
 	rules_read_locked(e, &read);

@@ -239,6 +239,23 @@ struct pool_found pool_read(int pool, const struct pool_range *r,
 				    r->len - MIN(end * POOL_PAGE, r->len) };
 }
 
+bool pool_has_all(int pool, struct pool_key key, uint64_t size)
+{
+	const struct pool_range all = { .key = key, .size = size, .len = size };
+	const int fd = pool_open_file(pool, key, "", O_RDONLY);
+	size_t first, end;
+
+	if (fd < 0)
+		return false;
+
+	uint32_t *words = pool_load_words(pool, &all, fd);
+
+	pool_find_gap(words, pool_pages(&all), &first, &end);
+	free(words);
+	close(fd);
+	return first == pool_pages(&all);
+}
+
 /* ---- names ---- */
 
 int pool_adopt(int pool, struct pool_key key, int dir, const char *path)

@@ -55,6 +55,9 @@ int pool_open(const char *path) MUST_CHECK;
 struct pool_found pool_read(int pool, const struct pool_range *r,
 			    uint64_t server_time, void *buf);
 
+/* Whether all pages of the object are published.  None is verified. */
+bool pool_has_all(int pool, struct pool_key key, uint64_t size);
+
 /* Makes `path` a link to the key's file.  Returns 0 or -errno. */
 int pool_adopt(int pool, struct pool_key key, int dir, const char *path);
 /* Makes `path` the key's file.  Returns 0 or -errno, such as -EEXIST. */

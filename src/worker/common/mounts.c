@@ -451,6 +451,13 @@ bool mount_is_snapshot(const struct open_mounts *mounts, uint32_t id)
 	return m && m->ufs->ops == &ufs_snapshot;
 }
 
+bool mount_may_be_directory(const struct open_mounts *mounts, uint32_t id)
+{
+	const struct open_mount *m = map_get(&mounts->by_id, id);
+
+	return !m || m->ufs->ops == &ufs_local;
+}
+
 bool mount_path_is_missing(int code)
 {
 	return code == -ENOENT || code == -ENOTDIR || code == -ENAMETOOLONG ||

@@ -129,6 +129,9 @@ struct pool_key mount_pool_key(const struct open_mount *m, const char *path,
 /* Returns false if the mount is not open. */
 bool mount_is_snapshot(const struct open_mounts *mounts, uint32_t id);
 
+/* Whether the mount is on file://.  Returns true if it is not open. */
+bool mount_may_be_directory(const struct open_mounts *mounts, uint32_t id);
+
 /* Returns whether an error from a storage means that the path does not exist.
  */
 bool mount_path_is_missing(int code);

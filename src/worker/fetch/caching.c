@@ -134,6 +134,7 @@ void caching_prepare_fill(struct fetch *fetch)
 		.purpose = fetch->preload && !fetch->load && !fetch->use.read_ms
 				   ? STORE_FOR_PRELOAD
 				   : STORE_FOR_READ,
+		.ahead = fetch_is_ahead(fetch),
 		.rules = fetch->file->rules,
 		.spare_space_only = is_standing_in(fetch),
 	};

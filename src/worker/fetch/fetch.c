@@ -35,6 +35,12 @@ bool fetch_is_guess(const struct fetch *fetch)
 	       !fetch->use.read_ms;
 }
 
+bool fetch_is_ahead(const struct fetch *fetch)
+{
+	return (fetch->preload || fetch->listed) && !fetch->load &&
+	       !fetch->use.read_ms;
+}
+
 bool fetch_is_background(const struct fetch *fetch)
 {
 	const struct fetch_wait *wait;

@@ -87,6 +87,7 @@ struct fetch {
 	bool background; /* A load job started the fetch. */
 	/* An automatic preload did, as `background` work, or a guess. */
 	bool preload;
+	bool listed;          /* A client's prefetch list did. */
 	_Atomic bool awaited; /* A program has waited for it. */
 
 	struct pool_key key; /* set if the range may enter the pool */
@@ -148,6 +149,9 @@ struct block_id fetch_block(const struct fetch *fetch);
 bool fetch_is_read(const struct fetch *fetch);
 /* Returns whether it is for a guess of read-ahead that nobody has read yet. */
 bool fetch_is_guess(const struct fetch *fetch);
+/* Returns whether a preload, a guess or a prefetch list started the fetch, and
+ * neither a program nor a load job has used it. */
+bool fetch_is_ahead(const struct fetch *fetch);
 /* Returns whether a load job started the fetch and no client waits for it. */
 bool fetch_is_background(const struct fetch *fetch);
 /* Returns whether an uncached range has stayed in memory for longer than such

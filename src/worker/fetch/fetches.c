@@ -392,6 +392,7 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	fetch->awaited = o->awaited;
 	fetch->background = o->background;
 	fetch->preload = o->preload;
+	fetch->listed = o->listed;
 	if (fetch_is_guess(fetch))
 		fetch->fill.purpose = STORE_FOR_PRELOAD;
 	fetch->given = o->given;

@@ -54,6 +54,7 @@ struct fetch_options {
 	/* For an automatic preload if `background` is set, and otherwise for a
 	 * guess of read-ahead (fetch_is_guess()). */
 	bool preload;
+	bool listed; /* For a client's prefetch list. */
 	/* The bytes, if the caller already has them.  This needs `exact`, and a
 	 * range that starts at a page.  They must stay valid until the fetch
 	 * wakes its waiters. */

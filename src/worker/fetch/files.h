@@ -41,8 +41,11 @@ struct file {
 		uint32_t workers[FILE_STAGED];
 		unsigned n_workers;
 	} staged;
-	bool changing; /* as in file_info */
-	bool replaced; /* It is an old version. */
+	/* When the storage last sent a range of this version; or 0. */
+	uint64_t from_storage_ms;
+	bool is_pooled; /* The pool had all of it, when last asked. */
+	bool changing;  /* as in file_info */
+	bool replaced;  /* It is an old version. */
 	/* When the storage first lacked it during a move; or 0. */
 	uint64_t missed_ms;
 	bool gone;       /* as in the last file_reply */

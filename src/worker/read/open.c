@@ -35,6 +35,7 @@ struct open_call {
 	struct file *file;
 	struct file_wait info;
 	uint32_t near; /* of the request */
+	enum check_hint hint;
 };
 
 static void answer_unknown(struct open_call *o, int code, const struct err *err)
@@ -50,6 +51,7 @@ static void answer_unknown(struct open_call *o, int code, const struct err *err)
 		.copies = { copies, broadcast_recommend_workers(
 					    reads->replicas, first, o->call,
 					    o->near, copies) },
+		.hint = o->hint,
 	};
 
 	/* An empty file lacks nothing, which is how clients count it too. */
@@ -86,13 +88,14 @@ static void on_open_cancel(void *owner)
 /* Nothing of it is here: its length comes from the master, who is asked what
  * the read that follows needs to know too. */
 static void open_unknown(struct reads *reads, struct rpc_call *call,
-			 const struct open_request *req)
+			 const struct open_request *req, enum check_hint hint)
 {
 	struct open_call *o = mem_alloc(sizeof(*o));
 
 	o->reads = reads;
 	o->call = call;
 	o->near = req->near;
+	o->hint = hint;
 	o->file = file_get(reads->fetcher, req->id);
 	o->info.done = on_info;
 	list_init(&o->info.link);
@@ -221,7 +224,7 @@ static void open_stored(struct reads *reads, struct rpc_call *call, uint64_t id,
 
 static void open_here(struct reads *reads, struct rpc_call *call,
 		      const struct open_request *req,
-		      const struct store_file_state *st)
+		      const struct store_file_state *st, enum check_hint hint)
 {
 	const struct block_id first = { .file = req->id };
 	uint32_t copies[PLAN_REPLICAS_MAX];
@@ -233,6 +236,7 @@ static void open_here(struct reads *reads, struct rpc_call *call,
 		.copies = { copies, broadcast_recommend_workers(
 					    reads->replicas, first, call,
 					    req->near, copies) },
+		.hint = hint,
 	};
 
 	open_stored(reads, call, req->id, req->grant, st, &reply, false);
@@ -337,12 +341,15 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 		open_replica(reads, call, req);
 		return;
 	}
+
+	const enum check_hint hint = check_hint_note_use(reads, req->id, false);
+
 	note_open(reads, req->id, &st);
 	if (rv == 0) {
-		open_here(reads, call, req, &st);
+		open_here(reads, call, req, &st, hint);
 		return;
 	}
-	open_unknown(reads, call, req);
+	open_unknown(reads, call, req, hint);
 }
 
 /* ---- release ---- */

@@ -109,6 +109,7 @@ struct read_call {
 	struct fetch *sending;
 	enum read_source source; /* for the reply */
 	bool unsettled;          /* likewise */
+	enum check_hint hint;    /* likewise */
 	struct pool_key key;     /* likewise */
 	bool lacks_key;          /* Some of the bytes have none. */
 
@@ -217,9 +218,11 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 			return;
 		}
 	}
+	r = mem_alloc(sizeof(*r));
+	if (!req->offset && !req->if_present)
+		r->hint = check_hint_note_use(reads, req->id, req->unawaited);
 	if (req->opens)
 		reads_count_open(reads, req->id);
-	r = mem_alloc(sizeof(*r));
 	r->reads = reads;
 	r->call = call;
 	r->caller = rpc_call_caller(call);
@@ -735,6 +738,8 @@ static struct read_reply begin_answer(struct read_call *r,
 		.epoch = r->reads->cluster->set.live.epoch,
 		.key_high = r->key.high,
 		.key_low = r->key.low,
+		.hint = r->hint ? r->hint
+				: check_hint_from_pool(r->reads, r->id),
 	};
 
 	reader_look_ahead(r, true);

@@ -7,6 +7,7 @@
  *	offer.h    its part on the loop that has the connection
  *	grants.h   descriptors passed to clients for short-circuit reads
  *	use.h      passes on what programs use
+ *	check_hint.h whether an open has to check the version
  *	mappings.h files that are mapped but no longer open
  *	busiest.h  statistics of the most opened files
  *
@@ -17,6 +18,7 @@
 #include "worker/fetch/fetcher.h"
 #include "worker/load/loads.h"
 #include "worker/read/busiest.h"
+#include "worker/read/check_hint.h"
 #include "worker/read/grants.h"
 #include "worker/read/mappings.h"
 #include "worker/read/use.h"
@@ -45,6 +47,7 @@ struct reads {
 	struct grant_table grants;
 	struct mappings mappings;
 	struct busiest busiest;
+	struct check_hints check_hints;
 };
 
 /* `reads` must be zeroed. */

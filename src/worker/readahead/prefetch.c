@@ -189,7 +189,8 @@ static void prefetch_call_fetch(struct prefetch_call *a)
 		store_present(a->fetcher->store, f->id, 0, a->len) < a->len;
 	if (a->is_guess)
 		prefetch_call_guess(a);
-	fetch_missing(a->file, 0, a->len, (struct fetch_options){ 0 }, false);
+	fetch_missing(a->file, 0, a->len,
+		      (struct fetch_options){ .listed = true }, false);
 	prefetch_call_step(a);
 }
 

@@ -95,7 +95,8 @@ def test_only_missing_bytes_are_fetched(s):
     large, = s.put("large", 1, 24 * MIB)
     s.cluster.fs("du", "/live")
     s.read("live/set", names[:30])
-    with open(s.fuse.at("live/set", large), "rb", 0) as f:
+    unchecked = os.O_ASYNC  # FILE_OPEN_UNCHECKED: the open fetches no page
+    with open(os.open(s.fuse.at("live/set", large), unchecked), "rb", 0) as f:
         f.seek(12 * MIB)
         assert f.read(12 * MIB) == s.contents[large][12 * MIB:]
     s.snapshot("v1")

@@ -48,7 +48,7 @@ print(flush=True)
 sys.stdin.readline()
 
 def read(name):
-    how, size = name.split("-")
+    how, size, *_ = name.split("-")
     try:
         f = open(name, sys.argv[1] if how == "update" else "rb")
     except FileNotFoundError:
@@ -70,11 +70,12 @@ for name in names:
 """
 
 
-@pytest.mark.parametrize("storage, mode", [
-    ("file", "rb"), ("file", "r+b"), ("s3", "r+b"),
-    pytest.param("s3", "rb", marks=pytest.mark.full)])
+@pytest.mark.parametrize("storage, mode, interval", [
+    ("file", "rb", "never"), ("file", "r+b", "never"),
+    ("s3", "r+b", "never"), ("s3", "rb", "auto"),
+    pytest.param("s3", "rb", "1h", marks=pytest.mark.full)])
 def test_a_file_that_was_replaced_before_its_open_is_read(
-        job: Job, bucket: Any, storage: str, mode: str) -> None:
+        job: Job, bucket: Any, storage: str, mode: str, interval: str) -> None:
     def put(name: str, data: bytes) -> None:
         if storage == "s3":
             bucket.put(name, data)
@@ -82,14 +83,14 @@ def test_a_file_that_was_replaced_before_its_open_is_read(
             (job.dir / "new").write_bytes(data)
             os.rename(job.dir / "new", job.source / name)
 
-    options = ["--option", "acached.preload=false"]
+    options = ["--option", "acached.preload=false",
+               "--option", "acached.sync.interval=" + interval]
     options += ["--read-only"] * (mode == "rb")
     if storage == "s3":
         job.use(bucket)
-        options += ["--option", "acached.sync.interval=1h"]
     files = {f"{how}-{size}": size for size in SIZES
              for how in ("whole", "footer", "mapped", "shared", "update")}
-    files["partly-6000000"] = 6_000_000
+    files["partly-6000000"] = files["footer-6000000-t.parquet"] = 6_000_000
     for name, size in {**files, "removed-3": 3}.items():
         put(name, b"o" * size)
     task = job.start([sys.executable, "-c", WATCHER, mode], *options)
@@ -112,7 +113,7 @@ def test_the_check_is_the_first_get_and_spares_cached_files(
     task = job.start("""ls -l data >&2; echo; read go
         cat data/small* | wc -c; read go
         $0 fs load / >&2; echo; read go; cat data/* | wc -c""",
-                     "--refresh=1h", "-oro", "--option=acached.preload=false")
+                     "-oro", "--option=acached.preload=false")
     counts = []
     for _ in range(3):
         task.stdout.readline()
@@ -123,13 +124,27 @@ def test_the_check_is_the_first_get_and_spares_cached_files(
     assert not bucket.proxy.counts()["requests"]
 
 
+def test_files_that_an_earlier_run_has_cached_need_no_check(
+        job: Job, bucket: Any) -> None:
+    job.use(bucket)
+    for size in SIZES:
+        bucket.put(f"f{size}", bytes(size))
+    job.run("cat data/* >/dev/null", "--set", "cluster.timeout-scale=10")
+    task = job.start("""ls -l data >&2; echo; read go
+        for f in data/*; do head -c1 $f; cat $f; done | wc -c""")
+    task.stdout.readline()
+    bucket.proxy.reset()
+    assert int(job.finish(task, text="\n")) == sum(SIZES) + len(SIZES)
+    assert not bucket.proxy.counts()["requests"]
+
+
 def test_a_signal_ends_an_open_that_waits_for_the_storage(
         job: Job, bucket: Any) -> None:
     job.use(bucket)
     bucket.put("f", b"late")
     bucket.proxy.inject({"kind": "get", "fault": "stall"})
     task = job.start("""cat data/f & read go; kill $!; wait $! || echo $?
-        read go; cat data/f""", "--refresh=1h")
+        read go; cat data/f""")
     acached.wait_for("the GET of the open", bucket.proxy.held)
     print(file=task.stdin, flush=True)
     assert task.stdout.readline() == "143\n"

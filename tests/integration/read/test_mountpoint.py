@@ -172,7 +172,7 @@ def test_small_reads_at_random_fetch_little(cluster, bucket, workdir):
     assert os.stat(path).st_size == size
     bucket.proxy.reset()
     with open(os.path.join(top, "large"), "rb") as want, \
-            open(path, "rb") as f:
+            open(path, "rb", buffering=4096) as f:
         for _ in range(40):
             at = rng.randrange(size - 96)
             want.seek(at)

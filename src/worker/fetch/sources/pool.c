@@ -259,6 +259,8 @@ static void pool_source_on_read(struct store_req *req, ssize_t)
 		return;
 	}
 	s->fetch->is_untimed |= found || s->is_contested;
+	if (found < req->len || s->read.is_whole)
+		s->fetch->file->is_pooled = s->read.is_whole;
 	if (found == req->len) {
 		pool_source_hit(s);
 	} else if (s->step == POOL_REREADING) {

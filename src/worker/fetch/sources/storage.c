@@ -418,10 +418,13 @@ static void storage_source_done(struct fetch *fetch, int code)
 	s->ufs.err.code = code;
 	s->use.checked = on_storage_checked;
 	storage_use_end(&s->use, code);
-	if (!code)
+	if (!code) {
+		fetch->file->from_storage_ms =
+			loop_now_ms(fetch->file->fetcher->loop);
 		fetch->report->arrived(fetch);
-	else if (fetch->cancelled || !storage_use_await_check(&s->use))
+	} else if (fetch->cancelled || !storage_use_await_check(&s->use)) {
 		on_storage_checked(&s->use);
+	}
 }
 
 /* ---- cancellation and failures ---- */
