@@ -11,7 +11,7 @@
  * All loops share the state under one lock.  Each event ends in ahead_leave(),
  * which starts the waiting guesses on the loop of that event.
  *
- * Failures: a failed guess ends its run.  The program's own read then asks the
+ * Failures: a failed guess is skipped.  The program's own read then asks the
  * storage, and gets any error from there.
  */
 #include <assert.h>
@@ -30,6 +30,10 @@
 #define RUNNING_BYTES (job_memory_cap(JOB_READ_BUFFERS, 256 << 20) / 4)
 
 enum { RUNNING_MAX = 128 };
+
+/* A read of a header fetches only 256 KiB here (first_read.c).  It counts as a
+ * read of the whole object if that is at most twice as long. */
+constexpr uint64_t WHOLE_BYTES = 512 << 10;
 
 struct job_ahead {
 	struct mutex lock;
@@ -235,7 +239,6 @@ static struct job_guess *ahead_new_guess(const struct job_request *model)
 	return g;
 }
 
-/* The storage has just failed a read if claims are paused. */
 static void ahead_start(struct ahead_fetch *f, const struct job_request *model)
 {
 	struct job_guess *g = ahead_new_guess(model);
@@ -247,7 +250,7 @@ static void ahead_start(struct ahead_fetch *f, const struct job_request *model)
 	j->s3.at.bucket = j->bucket->name;
 	j->s3.at.key = api_request_own(req, mem_str(f->key));
 	req->path = job_path_of(j, job_view_of(j), j->s3.at.key);
-	if (req->path && job_clock_ms(j) >= j->bucket->claims_from_ms)
+	if (req->path)
 		job_cached_ask(j);
 	else
 		g->code = -EIO;
@@ -404,7 +407,7 @@ struct job_ahead *job_ahead_new(void)
 
 	mutex_init(&a->lock);
 	listed_tree_init(&a->tree, TREE_BYTES);
-	a->policy = tree_ahead_new(&ops, a);
+	a->policy = tree_ahead_new(&ops, a, WHOLE_BYTES);
 	list_init(&a->listings);
 	list_init(&a->dropped);
 	list_init(&a->queue);

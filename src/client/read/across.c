@@ -178,7 +178,7 @@ struct across *across_new(const struct across_options *o)
 	struct across *a = mem_alloc(sizeof(*a));
 
 	a->o = *o;
-	a->policy = tree_ahead_new(&ops, a);
+	a->policy = tree_ahead_new(&ops, a, TREE_AHEAD_SMALL);
 	map_init(&a->guesses);
 	list_init(&a->expiry.link);
 	return a;

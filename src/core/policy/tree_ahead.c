@@ -28,12 +28,14 @@ static const struct tree_path *tree_find_path(struct tree_order *o, uint64_t id)
 	return f ? &f->path : NULL;
 }
 
-struct tree_ahead *tree_ahead_new(const struct tree_ahead_ops *ops, void *owner)
+struct tree_ahead *tree_ahead_new(const struct tree_ahead_ops *ops, void *owner,
+				  uint64_t whole_max)
 {
 	struct tree_ahead *t = mem_alloc(sizeof(*t));
 
 	t->ops = ops;
 	t->owner = owner;
+	t->whole_max = whole_max;
 	t->order.find = tree_find_path;
 	map_init(&t->files);
 	map_init(&t->listings);
@@ -118,7 +120,9 @@ static void tree_file_read(struct tree_ahead *t, struct tree_file *f,
 			   uint64_t len)
 {
 	const bool was_through = tree_file_is_read_through(f);
-	const uint64_t bytes = least(len, f->length - f->read);
+	const uint64_t rest = f->length - f->read;
+	const uint64_t bytes =
+		len && f->length <= t->whole_max ? rest : least(len, rest);
 	struct tree_run *run = f->run;
 	bool ends;
 
@@ -235,7 +239,33 @@ void tree_ahead_note_page(struct tree_ahead *t, uint64_t number,
 		tree_probe_advance(t, run);
 }
 
+/* Counts the failures in a row around `f`.  They are taken in the order of the
+ * guesses, because a refusal arrives much sooner than the bytes of a file. */
+static unsigned tree_count_failures(const struct tree_ahead *t,
+				    const struct tree_file *f)
+{
+	unsigned n = 1;
+
+	for (size_t side = 0; side < ARRAY_SIZE(f->neighbours); side++) {
+		const struct tree_file *next = f;
+
+		while (n < TREE_AHEAD_FAILURES &&
+		       (next = map_get(&t->files, next->neighbours[side])) &&
+		       next->has_failed)
+			n++;
+	}
+	return n;
+}
+
 /* The file counts as opened for ever, so that the next run leaves it out. */
+static void tree_skip_guess(struct tree_ahead *t, struct tree_file *f)
+{
+	t->ops->release(t->owner, f->path.id);
+	tree_file_move(f, NULL, TREE_FILE_OPENED);
+	f->opened_at = UINT64_MAX - REOPENED;
+	tree_file_remember(t, f);
+}
+
 void tree_ahead_note_fetched(struct tree_ahead *t, uint64_t id, bool failed)
 {
 	struct tree_file *f = failed ? map_get(&t->files, id) : NULL;
@@ -243,12 +273,13 @@ void tree_ahead_note_fetched(struct tree_ahead *t, uint64_t id, bool failed)
 
 	assert(t->fetching > 0);
 	t->fetching--;
-	if (!run || f->state == TREE_FILE_OPENED)
+	if (!run)
 		return;
-	t->ops->release(t->owner, id);
-	tree_file_move(f, NULL, TREE_FILE_OPENED);
-	f->opened_at = UINT64_MAX - REOPENED;
-	tree_file_remember(t, f);
+	f->has_failed = true;
+	if (f->state != TREE_FILE_OPENED)
+		tree_skip_guess(t, f);
+	if (tree_count_failures(t, f) < TREE_AHEAD_FAILURES)
+		return;
 	tree_probe_doubt(run);
 	tree_run_end(t, run);
 }

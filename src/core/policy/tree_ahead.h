@@ -8,13 +8,15 @@
  * the files that follow.  Any thread that reads a guess carries the run on.
  *
  * Limits:
- * - Only files that were read through start a run, so reading headers does not.
+ * - Only files that were read through start a run.  Any read counts as that if
+ *   it fetches the whole file, so only the headers of such files start one.
  * - Each file that was read pays for two guesses, and each byte for two bytes.
  *   A run is at most TREE_AHEAD_FILES and TREE_AHEAD_BYTES ahead.
  * - A guess resembles a file that was lately read through: it has the same
  *   suffix and permissions, and a similar size.
  * - A run leaves its directory only after its reader has done so.
  * - Each file that was read pays for listing 16 names.
+ * - A guess that fails is skipped.  TREE_AHEAD_FAILURES in a row end the run.
  *
  * Model weights are read in no useful order.  So what has been read of such a
  * file also pays for eight times as much of the file itself, from its start.
@@ -30,6 +32,7 @@
 #define TREE_AHEAD_BYTES     (UINT64_C(256) << 20)
 #define TREE_AHEAD_SMALL     (UINT64_C(4) << 20) /* Longer files are large. */
 #define TREE_AHEAD_PERIOD_MS 10000
+#define TREE_AHEAD_FAILURES  8
 
 /* A file or a directory. */
 struct tree_entry {
@@ -73,8 +76,9 @@ struct tree_ahead_ops {
 	void (*expect)(void *owner, uint64_t id, uint64_t from, uint64_t to);
 };
 
-struct tree_ahead *tree_ahead_new(const struct tree_ahead_ops *ops,
-				  void *owner);
+/* Any read of a file of up to `whole_max` bytes counts as reading all of it. */
+struct tree_ahead *tree_ahead_new(const struct tree_ahead_ops *ops, void *owner,
+				  uint64_t whole_max);
 /* Releases all guesses. */
 void tree_ahead_free(struct tree_ahead *t);
 
@@ -93,7 +97,7 @@ void tree_ahead_note_read(struct tree_ahead *t, uint64_t id, uint64_t len);
 void tree_ahead_note_page(struct tree_ahead *t, uint64_t number,
 			  const struct tree_entry *entries, size_t n,
 			  bool more);
-/* A failure ends the run.  A fetch that was released has not failed. */
+/* A fetch that was released has not failed. */
 void tree_ahead_note_fetched(struct tree_ahead *t, uint64_t id, bool failed);
 
 /* Ends the runs that were idle since the last call.  Call it every

@@ -138,7 +138,8 @@ void tree_kinds_add(struct tree_ahead *t, const struct tree_file *f)
 		*k = (struct tree_kind){ .kind = f->kind };
 	}
 	k->sizes |= UINT64_C(1) << size_bit(f->length);
-	k->has_large |= tree_file_is_large(f);
+	if (tree_file_is_large(f))
+		k->large_until = t->period + KIND_PERIODS + 1;
 	k->period = t->period;
 }
 
@@ -147,11 +148,19 @@ bool tree_kinds_have(const struct tree_ahead *t, const struct tree_entry *e)
 	return kind_find(t, entry_kind(e)) != NULL;
 }
 
+bool tree_kinds_have_large(const struct tree_ahead *t, uint32_t kind)
+{
+	const struct tree_kind *k = kind_find(t, kind);
+
+	return k && t->period < k->large_until;
+}
+
 bool tree_kinds_resemble(const struct tree_ahead *t, const struct tree_entry *e)
 {
 	const struct tree_kind *k = kind_find(t, entry_kind(e));
 	const uint64_t near = (UINT64_C(2) << 2 * SIZE_BITS_APART) - 1;
 
-	return k && (k->has_large || e->length <= TREE_AHEAD_SMALL) &&
+	return k &&
+	       (t->period < k->large_until || e->length <= TREE_AHEAD_SMALL) &&
 	       k->sizes >> (size_bit(e->length) - SIZE_BITS_APART) & near;
 }

@@ -224,7 +224,9 @@ static uint64_t run_room(const struct tree_run *run)
 /* The start of a large file comes before the files that follow it, and the
  * worker reads ahead from there.  A program may want only a few tensors of its
  * last file of weights.  So those get one piece, and hold up their successors
- * until half is read. */
+ * until half is read.
+ *
+ * Small files do not show that the program reads more than headers. */
 static void run_note_reading(struct tree_ahead *t, struct tree_run *run,
 			     struct tree_file *f)
 {
@@ -232,7 +234,7 @@ static void run_note_reading(struct tree_ahead *t, struct tree_run *run,
 	const uint64_t to = least(f->asked + run->credit.bytes, start);
 
 	run->reserved = tree_file_is_large(f) ? f->length - f->read : 0;
-	if (run->reserved)
+	if (run->reserved && tree_kinds_have_large(t, f->kind))
 		run_charge(run, f, tree_file_extend(t, f, to));
 	if (f->is_weights && run->reserved > f->length / 2)
 		run->reserved = TREE_AHEAD_BYTES;
@@ -256,7 +258,7 @@ static bool run_guess(struct tree_ahead *t, struct tree_run *run,
 		      const struct tree_entry *e)
 {
 	const uint64_t len = least(e->length, TREE_AHEAD_SMALL);
-	struct tree_file *f = map_get(&t->files, e->id);
+	struct tree_file *f = map_get(&t->files, e->id), *previous;
 
 	if (len > run_room(run) || t->fetching == FETCHING_MAX)
 		return false;
@@ -265,6 +267,11 @@ static bool run_guess(struct tree_ahead *t, struct tree_run *run,
 	f = tree_file_new(t, e);
 	f->is_guess = true;
 	f->asked = len;
+	previous = map_get(&t->files, run->last_guess);
+	if (previous)
+		previous->neighbours[1] = e->id;
+	f->neighbours[0] = run->last_guess;
+	run->last_guess = e->id;
 	tree_file_move(f, run, TREE_FILE_AHEAD);
 	run_charge(run, f, len);
 	run->credit.files--;

@@ -34,8 +34,10 @@ struct tree_file {
 	uint64_t length, read;
 	uint64_t asked;   /* All bytes before this offset were requested. */
 	uint64_t charged; /* to its run, and not read yet */
+	/* The ids of the guesses that its run has made before and after it. */
+	uint64_t neighbours[2];
 	uint32_t kind, dir_access;
-	bool is_weights, is_guess;
+	bool is_weights, is_guess, has_failed;
 	bool has_paid; /* What was read so far has paid some run. */
 };
 
@@ -62,10 +64,11 @@ struct tree_run {
 	struct tree_probe probe;
 	/* It takes one file in `step`, which is 0 during the probe. */
 	unsigned step, phase;
-	uint64_t opens;  /* of guesses */
-	uint64_t lag;    /* the most opens by which one was overtaken */
-	unsigned *doubt; /* in tree_ahead.doubt */
-	bool is_proven;  /* A guess has been read. */
+	uint64_t last_guess; /* its id, or 0 */
+	uint64_t opens;      /* of guesses */
+	uint64_t lag;        /* the most opens by which one was overtaken */
+	unsigned *doubt;     /* in tree_ahead.doubt */
+	bool is_proven;      /* A guess has been read. */
 
 	struct tree_credit {
 		uint64_t files, bytes, names;
@@ -80,6 +83,7 @@ struct tree_run {
 struct tree_ahead {
 	const struct tree_ahead_ops *ops;
 	void *owner;
+	uint64_t whole_max;
 	uint64_t clock;  /* counts opens */
 	uint64_t period; /* counts tree_ahead_expire() */
 	bool is_active;  /* in this period */
@@ -104,8 +108,9 @@ struct tree_ahead {
 		uint32_t kind;
 		uint64_t sizes; /* a bit for each binary logarithm; 0: unused */
 		uint64_t period;
-		bool has_large;
-	} kinds[TREE_KINDS]; /* of the files that were read through */
+		uint64_t
+			large_until; /* the period in which large ones expire */
+	} kinds[TREE_KINDS];         /* of the files that were read through */
 	uint64_t held[TREE_RELEASE_LAG], n_held;
 };
 
@@ -138,7 +143,9 @@ struct tree_file *tree_file_opened(const struct tree_ahead *t,
 void tree_kinds_add(struct tree_ahead *t, const struct tree_file *f);
 /* Whether files with the entry's suffix and permissions are being read. */
 bool tree_kinds_have(const struct tree_ahead *t, const struct tree_entry *e);
-/* Whether one of them has had a similar size. */
+/* Whether a large file of this kind has lately been read through. */
+bool tree_kinds_have_large(const struct tree_ahead *t, uint32_t kind);
+/* Whether one of the entry's kind has had a similar size. */
 bool tree_kinds_resemble(const struct tree_ahead *t,
 			 const struct tree_entry *e);
 

@@ -131,7 +131,8 @@ def test_a_program_that_stops_has_paid_for_the_guesses(s3, start, size, n):
     "unlisted", "shuffled", "headers", "HEAD", "unsigned",
     "--s3-option=acached.preload=false", "--s3-max-age=0"])
 def test_nothing_else_is_fetched_ahead(s3, start, case):
-    keys = fill(s3, "d/", 400 if case == "shuffled" else 60)
+    keys = fill(s3, "d/", 400 if case == "shuffled" else 60,
+                600_000 if case == "headers" else 3000)
     chosen = random.Random(1).sample(keys, 30) if case == "shuffled" else (
         keys[:30])
     with start(*[case] * case.startswith("--")) as job:
@@ -168,6 +169,37 @@ def test_a_failed_guess_leaves_no_trace(s3, start, status, code, size):
         read(job, s3, keys[10:12])
     assert len(asked(s3)) <= 3 * 12
     assert "warning" not in job.log.read_text()
+
+
+def test_headers_of_small_objects_are_fetched_ahead(s3, start):
+    keys = fill(s3, "d/", 30, 300_000)
+    with start() as job:
+        for n, key in enumerate(listing(job, "d/")):
+            if n >= 4:
+                await_guesses(s3, [key])
+            head = job.read("bucket", key, Range="bytes=0-99")
+            assert head == s3.get(key)[:100]
+    assert asked(s3) == collections.Counter(keys)
+
+
+@pytest.mark.parametrize("tries", [False, True])
+def test_objects_that_cannot_be_fetched_are_skipped(s3, start, tries):
+    keys = fill(s3, "d/", 100)
+    archived = keys[10::6]
+
+    def refuse(q):
+        if q.operation == "get" and q.key in archived:
+            raise S3Error(403, "InvalidObjectState")
+    s3.before = refuse
+    with start() as job:
+        for n, key in enumerate(listing(job, "d/")):
+            if n >= 4:
+                await_guesses(s3, [key])
+            if key not in archived:
+                read(job, s3, [key])
+            elif tries:
+                with pytest.raises(ClientError, match="InvalidObjectState"):
+                    job.read("bucket", key)
 
 
 def test_a_guess_hides_no_write(s3, start):

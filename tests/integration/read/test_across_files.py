@@ -56,12 +56,12 @@ class Tree:
         acached.wait_for("%d files are fetched" % len(names),
                          lambda: self.gets().keys() >= set(names))
 
-    def follow(self, names, lead=12):
+    def follow(self, names, lead=12, size=-1):
         """Reads all, and requires each to be fetched early, except at first."""
-        self.read(names[:lead])
+        self.read(names[:lead], size)
         while lead < len(names):
             self.wait_fetched(names[:2 * lead])
-            self.read(names[lead:2 * lead])
+            self.read(names[lead:2 * lead], size)
             lead *= 2
 
     def guessed(self):
@@ -131,7 +131,26 @@ def test_guesses_keep_to_the_limit_on_background_requests(tree):
     tree.proxy.release()
 
 
-@pytest.mark.parametrize("case", ["headers", "stat", "off", "never"])
+def test_headers_of_small_files_are_fetched_early_and_once(tree):
+    names = tree.put(hashed()[:60], 300_000)
+    tree.start()
+    tree.follow(names, size=4096)
+    assert tree.gets() == collections.Counter(names)
+
+
+def test_headers_of_large_files_among_small_ones_stay_cheap(tree):
+    names = hashed()[:40]
+    large = tree.put(names[2::10], 5 << 20)
+    small = tree.put([n for n in names if n not in large], 1 << 20)
+    tree.start()
+    tree.read(names[:20], 4096)
+    tree.wait_fetched(small)
+    assert not tree.gets().keys() & set(large[2:])
+    tree.read(names[20:], 4096)
+    assert tree.gets() == collections.Counter(names)
+
+
+@pytest.mark.parametrize("case", ["stat", "off", "never"])
 def test_what_fetches_nothing_ahead(tree, case):
     names = tree.put(hashed()[:60], 200 << 10)
     control = tree.put(hashed("x")[:60])
@@ -145,8 +164,7 @@ def test_what_fetches_nothing_ahead(tree, case):
     if case == "stat":
         assert all(os.stat(tree.fuse.at("s3", n)).st_size for n in names[:30])
     else:
-        tree.read(["off/" * (case == "off") + n for n in names[:30]],
-                  4096 if case == "headers" else -1)
+        tree.read(["off/" * (case == "off") + n for n in names[:30]])
     tree.follow(control, lead=24)
     assert tree.gets().keys() == {*control, *names[:30 * (case != "stat")]}
 
@@ -174,6 +192,17 @@ def test_a_failed_guess_troubles_nobody(tree, status, code):
     assert tree.gets()[names[30]] <= 2
     assert not [line for line in tree.cluster.log_text().splitlines()
                 if "level=warn" in line and "retrying" not in line]
+
+
+def test_files_that_cannot_be_fetched_are_skipped(tree):
+    names = tree.put(hashed())
+    archived = names[30:37] + names[40::6]
+    tree.start()
+    tree.proxy.inject(*({"fault": "status", "status": 403, "key": name,
+                         "code": "InvalidObjectState"} for name in archived))
+    tree.follow([n for n in names if n not in archived])
+    assert tree.gets().keys() == set(names)
+    assert max(tree.gets().values()) <= 2
 
 
 def test_a_reader_outlasts_the_errors_of_its_guess(tree):

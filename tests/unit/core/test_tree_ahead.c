@@ -92,7 +92,7 @@ static int setup(void **)
 						   on_release, on_expect };
 
 	memset(&w, 0, sizeof(w));
-	w.t = tree_ahead_new(&ops, NULL);
+	w.t = tree_ahead_new(&ops, NULL, TREE_AHEAD_SMALL);
 	w.n = ROOT + 1;
 	w.nodes[ROOT].is_dir = true;
 	return 0;
@@ -213,7 +213,9 @@ static void read_part(uint64_t thread, uint64_t id, uint64_t len)
 		answer();
 		tree_ahead_note_read(w.t, id, least(MIB, len - at));
 	}
-	n->read = most(n->read, len);
+	/* A small file is fetched whole for any read. */
+	n->read = len && n->length <= TREE_AHEAD_SMALL ? n->length
+						       : most(n->read, len);
 	answer();
 	assert_true(w.listed <= 16 * w.files_read);
 }
@@ -473,31 +475,124 @@ static void a_shuffled_epoch_soon_makes_no_call(void **)
 	}
 }
 
-static void headers_start_no_run(void **)
+static void headers_of_small_files_start_a_run(void **)
+{
+	static const uint64_t lengths[] = { 200 * KIB, TREE_AHEAD_SMALL };
+
+	for (size_t l = 0; l < ARRAY_SIZE(lengths); l++) {
+		start_over();
+		const uint64_t first = add(ROOT, "%04u.wav", 400, lengths[l]);
+
+		for (unsigned i = 0; i < 20; i++)
+			read_part(THREAD, first + i, 4 * KIB);
+		expect(3, 40);
+		assert_int_equal(unread(false), 40);
+	}
+}
+
+static void opens_and_headers_of_large_files_start_no_run(void **)
 {
 	const uint64_t small = add(ROOT, "%04u.jpg", 100, 200 * KIB);
+	const uint64_t medium =
+		add(ROOT, "%04u.wav", 100, TREE_AHEAD_SMALL + 1);
 	const uint64_t large = add(ROOT, "%04u.pt", 100, 100 * MIB);
 
 	for (unsigned i = 0; i < 100; i++)
-		read_part(THREAD, small + i, 128 * KIB);
+		read_part(THREAD, small + i, 0);
+	for (unsigned i = 0; i < 100; i++)
+		read_part(THREAD, medium + i, 128 * KIB);
 	for (unsigned i = 0; i < 100; i++)
 		read_part(THREAD, large + i, 2 * MIB);
 	assert_int_equal(w.calls + unread(true), 0);
 }
 
-static void a_failed_guess_ends_the_run(void **)
+static void small_headers_pay_for_no_large_file(void **)
+{
+	const uint64_t first = add(ROOT, "%04u.wav", 400, 3 * MIB);
+
+	for (unsigned i = 9; i < 400; i += 10)
+		w.nodes[first + i].length = 5 * MIB;
+	for (unsigned i = 0; i < 400; i++)
+		read_part(THREAD, first + i, 4 * KIB);
+	expect(3 + 40, 0);
+	for (unsigned i = 9; i < 400; i += 10)
+		assert_false(w.nodes[first + i].asked);
+}
+
+static void a_scan_of_headers_forgets_an_earlier_large_file(void **)
+{
+	const uint64_t first = add(ROOT, "%04u.wav", 400, 3 * MIB);
+
+	w.nodes[first].length = w.nodes[first + 399].length = 5 * MIB;
+	read_whole(THREAD, first);
+	for (unsigned i = 1; i < 400; i++) {
+		read_part(THREAD, first + i, 4 * KIB);
+		if (i % 10 == 0)
+			tree_ahead_expire(w.t);
+	}
+	assert_false(w.nodes[first + 399].asked);
+}
+
+static void failed_guesses_are_skipped(void **)
+{
+	for (unsigned tries = 0; tries < 2; tries++) {
+		start_over();
+		const uint64_t first = add(ROOT, "%04u.jpg", 900, KIB);
+
+		for (unsigned i = 20; i < 900; i++)
+			w.nodes[first + i].fails =
+				i % 20 < TREE_AHEAD_FAILURES - 1;
+		for (unsigned i = 0; i < 900; i++)
+			if (tries || !w.nodes[first + i].fails)
+				read_whole(THREAD, first + i);
+		assert_int_equal(w.waits, 3);
+		assert_int_equal(w.guesses, 900 - 3);
+	}
+}
+
+/* Returns whether the run survives if these of its guesses fail, and no other
+ * fetch ends meanwhile. */
+static bool survives(const unsigned *failures, size_t n)
+{
+	start_over();
+	const uint64_t first = add(ROOT, "%04u.jpg", 500, KIB);
+
+	read_range(first, 10, 1);
+	for (unsigned i = 10; i < 30; i++) {
+		tree_ahead_note_open(w.t, first + i, THREAD);
+		tree_ahead_note_read(w.t, first + i, KIB);
+		while (w.n_listings)
+			answer_listing(w.listings[--w.n_listings]);
+	}
+	assert_true(w.nodes[first + 89].is_held);
+	for (size_t i = 0; i < n; i++)
+		tree_ahead_note_fetched(w.t, first + failures[i], true);
+	return w.nodes[first + 89].is_held;
+}
+
+static void eight_failed_neighbours_end_the_run(void **)
+{
+	static const unsigned apart[] = { 40, 42, 44, 46, 48, 50, 52, 54, 56 };
+	static const unsigned row[] = { 47, 40, 41, 46, 45, 42, 44, 43 };
+
+	assert_true(survives(apart, ARRAY_SIZE(apart)));
+	assert_true(survives(row, ARRAY_SIZE(row) - 1));
+	assert_false(survives(row, ARRAY_SIZE(row)));
+}
+
+static void the_next_run_leaves_out_failed_guesses(void **)
 {
 	const uint64_t first = add(ROOT, "%04u.jpg", 500, KIB);
 
-	w.nodes[first + 50].fails = true;
-	read_range(first, 17, 1);
-	assert_true(w.nodes[first + 50].asked);
-	for (uint64_t id = first + 17; id < w.n; id++)
+	for (unsigned i = 50; i < 58; i++)
+		w.nodes[first + i].fails = true;
+	read_range(first, 20, 1);
+	for (uint64_t id = first + 20; id < w.n; id++)
 		assert_false(w.nodes[id].is_held);
 	w.nodes[first + 50].asked = 0;
-	read_range(first + 17, 33, 1);
-	read_range(first + 51, 449, 1);
-	expect(10, 0);
+	read_range(first + 20, 30, 1);
+	read_range(first + 58, 442, 1);
+	expect(10, 7);
 	assert_false(w.nodes[first + 50].asked);
 }
 
@@ -618,7 +713,9 @@ static void generated_programs_stay_within_the_limits(void **)
 			id = first + at[thread] % 600;
 			len = draw(20) ? w.nodes[id].length : KIB;
 			read_part(THREAD + thread, id, len);
-			bytes += len;
+			bytes += w.nodes[id].length > TREE_AHEAD_SMALL
+					 ? len
+					 : w.nodes[id].length;
 			assert_true(unread(true) <= 2 * bytes);
 			assert_true(unread(false) <= 2 * w.files_read);
 			if (!draw(100))
@@ -644,8 +741,13 @@ TEST_MAIN(TEST_WITH(files_in_order_are_guessed_from_the_third_on),
 	  TEST_WITH(cached_files_are_not_requested),
 	  TEST_WITH(a_warm_epoch_makes_no_call),
 	  TEST_WITH(a_shuffled_epoch_soon_makes_no_call),
-	  TEST_WITH(headers_start_no_run),
-	  TEST_WITH(a_failed_guess_ends_the_run),
+	  TEST_WITH(headers_of_small_files_start_a_run),
+	  TEST_WITH(opens_and_headers_of_large_files_start_no_run),
+	  TEST_WITH(small_headers_pay_for_no_large_file),
+	  TEST_WITH(a_scan_of_headers_forgets_an_earlier_large_file),
+	  TEST_WITH(failed_guesses_are_skipped),
+	  TEST_WITH(eight_failed_neighbours_end_the_run),
+	  TEST_WITH(the_next_run_leaves_out_failed_guesses),
 	  TEST_WITH(an_idle_run_releases_its_guesses),
 	  TEST_WITH(skipped_guesses_are_soon_released),
 	  TEST_WITH(a_streak_may_begin_with_an_unlike_name),
