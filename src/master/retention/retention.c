@@ -117,7 +117,7 @@ static void op_may_have_ended(struct retention *k, uint64_t number)
 		return;
 	d = map_get(&k->drafts, op->draft);
 	if (!namespace_get(tree(k), op->id, &v) && !v.staged.draft) {
-		d->id = op->id;
+		d->id = v.file_id; /* The operation may be a hard link's. */
 		d->mark = op->mark;
 		d->type = op->type;
 	}
