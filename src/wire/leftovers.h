@@ -31,5 +31,6 @@
 
 /* As `next` of a job's `file` call, this asks for no following files.  Each of
  * `others` then has a version only if the storage has confirmed it for the
- * bytes that the job has saved (master/leftovers/confirmed.h). */
+ * bytes that the job has saved (master/leftovers/confirmed.h).  A file's
+ * further hard links follow it, with the same id. */
 #define FILE_ONLY_CONFIRMED (UINT32_C(1) << 31)

@@ -71,7 +71,7 @@ static void confirmed_note_end(struct confirmed *c, const struct namespace *ns,
 	else if (op.kind == PERSIST_OP_PUT && !namespace_get(ns, op.id, &v))
 		free(map_put(&c->ids,
 			     hash_of(op.mount, op.path, no_name, end->version),
-			     mem_copy(&op.id, sizeof(op.id))));
+			     mem_copy(&v.file_id, sizeof(v.file_id))));
 }
 
 static void confirmed_note_moved(struct confirmed *c,

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/links/links.h"
 #include "master/leftovers/leftovers.h"
 #include "master/serve/serve.h"
 #include "wire/leftovers.h"
@@ -75,19 +76,20 @@ static const void *others_copy(struct other_files *o, const void *from,
 	return len ? memcpy(to, from, len) : NULL;
 }
 
-static void others_add(struct term *t, struct other_files *o, uint64_t id)
+/* Describes the file under one of its names. */
+static void others_add_name(struct term *t, struct other_files *o,
+			    const struct inode_view *v)
 {
 	uint32_t *holders = &o->holders[o->n * FILE_HOLDERS];
 	struct file_info *f = &o->at[o->n];
 	struct duplicate duplicates[FILE_DUPLICATES];
 	struct file_strings strings;
-	struct inode_view v;
 
-	if (namespace_get(tree(t), id, &v) || v.id != v.file_id ||
-	    !S_ISREG(v.mode) || namespace_locate(tree(t), &v, f, &strings))
+	if (namespace_locate(tree(t), v, f, &strings))
 		return;
-	f->rules = rules_of(t, &v);
-	duplicates_find(&t->duplicates, &v, f, duplicates);
+	f->id = v->file_id;
+	f->rules = rules_of(t, v);
+	duplicates_find(&t->duplicates, v, f, duplicates);
 	f->duplicates.at = others_copy(o, duplicates,
 				       f->duplicates.n * sizeof(*duplicates));
 	f->path.ptr = others_copy(o, f->path.ptr, f->path.len);
@@ -97,15 +99,37 @@ static void others_add(struct term *t, struct other_files *o, uint64_t id)
 		others_copy(o, f->staged.workers.at,
 			    f->staged.workers.n * sizeof(uint32_t));
 	memset(holders, 0, FILE_HOLDERS * sizeof(*holders));
-	workers_holders(&t->workers, id, holders, FILE_HOLDERS);
+	workers_holders(&t->workers, f->id, holders, FILE_HOLDERS);
 	o->n++;
 }
 
 static bool others_have_room(const struct other_files *o)
 {
-	return o->used * sizeof(*o->text) + o->n * OTHER_OVERHEAD +
-		       2 * sizeof(struct file_strings) <=
-	       sizeof(o->text);
+	return o->n < FILE_OTHERS_MAX &&
+	       o->used * sizeof(*o->text) + o->n * OTHER_OVERHEAD +
+			       2 * sizeof(struct file_strings) <=
+		       sizeof(o->text);
+}
+
+/* A file whose links do not all fit is left out, unless it is the first.
+ * Returns false if the reply is full. */
+static bool others_add(struct term *t, struct other_files *o, uint64_t id,
+		       bool with_links)
+{
+	const size_t before = o->n;
+	struct inode_view v;
+
+	if (namespace_get(tree(t), id, &v) || v.id != v.file_id ||
+	    !S_ISREG(v.mode))
+		return true;
+	do {
+		if (!others_have_room(o)) {
+			o->n = before ? before : o->n;
+			return false;
+		}
+		others_add_name(t, o, &v);
+	} while (with_links && !namespace_next_link(tree(t), v.id, &v));
+	return true;
 }
 
 static void reply_with_others(struct term *t, struct rpc_call *call,
@@ -113,13 +137,14 @@ static void reply_with_others(struct term *t, struct rpc_call *call,
 			      const struct file_request *req)
 {
 	const schema_u64_array ids = req->others;
+	const bool for_saves = req->next == FILE_ONLY_CONFIRMED;
 	struct other_files *o = mem_resize(NULL, 1, sizeof(*o));
 
 	o->n = o->used = 0;
-	for (size_t i = 0;
-	     i < ids.n && i < FILE_OTHERS_MAX && others_have_room(o); i++)
-		others_add(t, o, ids.at[i]);
-	for (size_t i = 0; req->next == FILE_ONLY_CONFIRMED && i < o->n; i++)
+	for (size_t i = 0; i < ids.n && i < FILE_OTHERS_MAX; i++)
+		if (!others_add(t, o, ids.at[i], for_saves))
+			break;
+	for (size_t i = 0; for_saves && i < o->n; i++)
 		if (!t->o.leftovers ||
 		    !leftovers_confirm(t->o.leftovers, &o->at[i]))
 			o->at[i].version.len = 0;

@@ -490,10 +490,6 @@ static int sharing_rekey(struct entry *e, int fd, struct pool_key key,
 	struct stat st;
 	int rv;
 
-	if (!pool_key_is_set(key)) {
-		sharing_withdraw(e, (nlink_t)-1);
-		return 0;
-	}
 	if (fstat(fd, &st) < 0 || (uint64_t)st.st_size != e->size)
 		return -EIO;
 	if (pool_key_same(e->key, key) && sharing_is_named(e, &st))
@@ -508,18 +504,33 @@ static int sharing_rekey(struct entry *e, int fd, struct pool_key key,
 	if (rv)
 		return rv;
 	sharing_set_key(e, key);
-	rv = sharing_add(e, fd);
-	if (rv != -EEXIST)
-		return rv;
-	/* The name may be that of a replaced file with the same bytes, or of
-	 * one that a quick reader has begun to fetch. */
+	/* The key may be that of a replaced file or alias, or of a file that a
+	 * quick reader has begun to fetch. */
 	pool_remove(e->dir->store->pool, key);
 	return sharing_add(e, fd);
 }
 
+static int sharing_share(struct entry *e, int fd, const struct store_share *r)
+{
+	if (!r->n) {
+		if (e->is_ours || !pool_leave_to_aliases(fd))
+			sharing_withdraw(e, (nlink_t)-1);
+		return 0;
+	}
+	const struct pool_object *first = r->objects;
+	const int rv = sharing_rekey(e, fd, first->key, first->server_time);
+
+	if (!rv)
+		pool_set_aliases(e->dir->store->pool, first->key, fd, first + 1,
+				 r->n - 1);
+	return rv;
+}
+
 static ssize_t sharing_share_work(struct task *t)
 {
-	const struct store_req *req = container_of(t, struct store_req, task);
+	const struct store_share *r =
+		container_of(t, struct store_share, req.task);
+	const struct store_req *req = &r->req;
 	const struct store_req any = { .file = req->file };
 	struct entry *e;
 	bool verified;
@@ -532,7 +543,7 @@ static ssize_t sharing_share_work(struct task *t)
 	mutex_lock(sharing_mutex(e));
 	rv = fd = entry_open_file(e, O_RDONLY);
 	if (fd >= 0) {
-		rv = sharing_rekey(e, fd, req->key, req->server_time);
+		rv = sharing_share(e, fd, r);
 		close(fd);
 	}
 	mutex_unlock(sharing_mutex(e));
@@ -541,8 +552,8 @@ static ssize_t sharing_share_work(struct task *t)
 	return rv;
 }
 
-void store_share(struct store *s, struct store_req *req, store_done_fn done)
+void store_share(struct store *s, struct store_share *r, store_done_fn done)
 {
 	assert(s->pool >= 0);
-	store_submit(s, req, sharing_share_work, done);
+	store_submit(s, &r->req, sharing_share_work, done);
 }

@@ -27,7 +27,16 @@ struct store_pool_read {
 void store_read_pool(struct store *s, struct store_pool_read *r,
 		     store_done_fn done);
 
-/* Publishes the cached pages of `req->file` under `req->key`, which replaces
- * any earlier key.  A key of zeros only removes its name from the pool.  The
- * result is 0, or a code if the file stays private. */
-void store_share(struct store *s, struct store_req *req, store_done_fn done);
+struct store_share {
+	struct store_req req; /* loop and file */
+	const struct pool_object *objects;
+	size_t n;
+};
+
+/* Publishes the cached pages of a file as those of `objects`, which replace any
+ * earlier ones.  The first gives the file's key, and the others get aliases.
+ * The result is 0, or a code if the file stays private.
+ *
+ * Without objects, the file leaves the pool, unless an earlier job has given it
+ * aliases.  This job does not know whether their objects still exist. */
+void store_share(struct store *s, struct store_share *r, store_done_fn done);

@@ -20,13 +20,15 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/server_time.h"
+#include "runtime/secrets/secret.h"
 #include "runtime/system/io.h"
 #include "store/pool/pool_objects.h"
 
-#define ATTRIBUTE      "user.sums"
-#define TIME_ATTRIBUTE "user.time"
-#define PROBE          "probe"
-#define PROBE_LINK     "probe-link"
+#define ATTRIBUTE       "user.sums"
+#define TIME_ATTRIBUTE  "user.time"
+#define TOKEN_ATTRIBUTE "user.token"
+#define PROBE           "probe"
+#define PROBE_LINK      "probe-link"
 
 enum { SMALL_PAGES = POOL_SMALL / POOL_PAGE, WORD = sizeof(uint32_t) };
 
@@ -40,6 +42,22 @@ static int pool_open_file(int pool, struct pool_key key, const char *suffix,
 	return openat(pool, path,
 		      flags | O_CLOEXEC | O_NOATIME | O_NOFOLLOW | O_NONBLOCK,
 		      0600);
+}
+
+static void pool_unlink(int pool, struct pool_key key, const char *suffix)
+{
+	char path[POOL_PATH];
+
+	pool_key_path(key, suffix, path);
+	(void)unlinkat(pool, path, 0);
+}
+
+static void pool_make_subdir(int pool, struct pool_key key)
+{
+	char path[POOL_PATH];
+
+	pool_key_path(key, "", path);
+	(void)mkdirat(pool, (char[]){ path[0], path[1], '\0' }, 0700);
 }
 
 static int pool_probe(int pool)
@@ -180,6 +198,91 @@ bool pool_match_time(int fd, uint64_t server_time)
 	       (server_time_is_known(has) || !pool_set_time(fd, server_time));
 }
 
+/* ---- aliases ---- */
+
+/* The content of an alias, in the machine's byte order. */
+struct alias {
+	struct pool_key target;
+	uint64_t token;
+};
+
+/* The alias is valid only once it has its content, so the time comes first. */
+static void alias_add(int pool, const struct pool_object *o,
+		      const struct alias *a)
+{
+	int fd;
+
+	pool_remove(pool, o->key);
+	pool_make_subdir(pool, o->key);
+	fd = pool_open_file(pool, o->key, POOL_ALIAS,
+			    O_WRONLY | O_CREAT | O_EXCL);
+	if (fd < 0)
+		return;
+	if (!pool_set_time(fd, o->server_time) &&
+	    write(fd, a, sizeof(*a)) == sizeof(*a))
+		pool_objects_add(pool, o->key);
+	close(fd);
+}
+
+void pool_set_aliases(int pool, struct pool_key key, int fd,
+		      const struct pool_object *aliases, size_t n)
+{
+	struct alias a = { .target = key };
+
+	(void)fremovexattr(fd, TOKEN_ATTRIBUTE);
+	if (!n)
+		return;
+	secret_random(&a.token, sizeof(a.token));
+	if (fsetxattr(fd, TOKEN_ATTRIBUTE, &a.token, sizeof(a.token), 0) < 0)
+		return;
+	for (size_t i = 0; i < n; i++)
+		alias_add(pool, &aliases[i], &a);
+}
+
+/* Opens the file that the key's alias refers to, or returns -1.  An alias of
+ * another server time is removed, since its object has been replaced. */
+static int alias_follow(int pool, struct pool_key key, uint64_t server_time,
+			struct pool_key *target)
+{
+	int fd = pool_open_file(pool, key, POOL_ALIAS, O_RDONLY);
+	struct alias a;
+	uint64_t token;
+
+	if (fd < 0)
+		return -1;
+	const bool is_whole = read(fd, &a, sizeof(a)) == sizeof(a);
+	const bool has_time = pool_match_time(fd, server_time);
+
+	close(fd);
+	if (!has_time)
+		pool_unlink(pool, key, POOL_ALIAS);
+	if (!is_whole || !has_time)
+		return -1;
+	*target = a.target;
+	fd = pool_open_file(pool, a.target, "", O_RDONLY);
+	if (fd < 0 || (fgetxattr(fd, TOKEN_ATTRIBUTE, &token, sizeof(token)) ==
+			       sizeof(token) &&
+		       token == a.token))
+		return fd;
+	close(fd);
+	return -1;
+}
+
+bool pool_resolve(int pool, struct pool_key key, struct pool_key *target)
+{
+	const int fd = alias_follow(pool, key, SERVER_TIME_UNUSED, target);
+
+	if (fd >= 0)
+		close(fd);
+	return fd >= 0;
+}
+
+bool pool_leave_to_aliases(int fd)
+{
+	return fgetxattr(fd, TOKEN_ATTRIBUTE, NULL, 0) > 0 &&
+	       !pool_set_time(fd, SERVER_TIME_UNKNOWN + 1);
+}
+
 /* ---- reading ---- */
 
 /* Reads the pages from `first` to `end` of the range in one request.  Clears
@@ -214,10 +317,10 @@ static void pool_find_gap(const uint32_t *words, size_t n, size_t *first,
 		;
 }
 
-struct pool_found pool_read(int pool, const struct pool_range *r,
-			    uint64_t server_time, void *buf)
+/* Closes `fd`, which is the key's file or -1. */
+static struct pool_found pool_read_file(int pool, const struct pool_range *r,
+					int fd, uint64_t server_time, void *buf)
 {
-	const int fd = pool_open_file(pool, r->key, "", O_RDONLY);
 	const size_t n = pool_pages(r);
 	size_t first, end;
 	uint32_t *words;
@@ -256,6 +359,25 @@ bool pool_has_all(int pool, struct pool_key key, uint64_t size)
 	return first == pool_pages(&all);
 }
 
+/* A key can have both a file and an alias, since a job that reads through the
+ * alias caches those pages. */
+struct pool_found pool_read(int pool, const struct pool_range *r,
+			    uint64_t server_time, void *buf)
+{
+	const struct pool_found found = pool_read_file(
+		pool, r, pool_open_file(pool, r->key, "", O_RDONLY),
+		server_time, buf);
+	struct pool_range original = *r;
+
+	if (found.head == r->len)
+		return found;
+	const int fd = alias_follow(pool, r->key, server_time, &original.key);
+
+	return fd < 0 ? found
+		      : pool_read_file(pool, &original, fd, SERVER_TIME_UNUSED,
+				       buf);
+}
+
 /* ---- names ---- */
 
 int pool_adopt(int pool, struct pool_key key, int dir, const char *path)
@@ -275,7 +397,7 @@ static int pool_link(int pool, struct pool_key key, int dir, const char *path)
 		return 0;
 	if (errno != ENOENT)
 		return -errno;
-	(void)mkdirat(pool, (char[]){ name[0], name[1], '\0' }, 0700);
+	pool_make_subdir(pool, key);
 	return linkat(dir, path, pool, name, 0) < 0 ? -errno : 0;
 }
 
@@ -307,11 +429,8 @@ bool pool_names(int pool, struct pool_key key, const struct stat *st)
 /* In the other order, this could remove the checksums of the next file. */
 void pool_remove(int pool, struct pool_key key)
 {
-	char name[POOL_PATH];
-
 	pool_objects_remove(pool, key);
-	pool_key_path(key, POOL_SUMS, name);
-	(void)unlinkat(pool, name, 0);
-	pool_key_path(key, "", name);
-	(void)unlinkat(pool, name, 0);
+	pool_unlink(pool, key, POOL_ALIAS);
+	pool_unlink(pool, key, POOL_SUMS);
+	pool_unlink(pool, key, "");
 }

@@ -11,6 +11,12 @@
  * A second attribute has the server time of the bytes, if that matters and is
  * known (base/server_time.h).
  *
+ * A file has only one key, because its link count shows who uses it.  If other
+ * objects have the same bytes, each gets an *alias*: the small file
+ * XX/KEY.alias, with the key of that file and a random token.  It is valid
+ * while the file has the same token in a third attribute.  The collector
+ * removes an alias like any other unused file.
+ *
  * All calls are for any thread, and may wait for the disk.  None waits for
  * another process.
  */
@@ -21,9 +27,10 @@
 #include "base/defs.h"
 #include "store/pool/pool_key.h"
 
-#define POOL_NAME "objects-1" /* beside the slots */
-#define POOL_SUMS ".sums"
-#define POOL_PAGE (UINT64_C(128) << 10)
+#define POOL_NAME  "objects-1" /* beside the slots */
+#define POOL_SUMS  ".sums"
+#define POOL_ALIAS ".alias"
+#define POOL_PAGE  (UINT64_C(128) << 10)
 /* The checksums of a file up to this size fit into its inode. */
 #define POOL_SMALL (8 * POOL_PAGE)
 
@@ -32,6 +39,12 @@ struct pool_range {
 	struct pool_key key;
 	uint64_t size; /* of the object */
 	uint64_t offset, len;
+};
+
+/* An object that has the bytes of a file. */
+struct pool_object {
+	struct pool_key key;
+	uint64_t server_time;
 };
 
 /* The bytes found at the start of a range, and further ones at its end. */
@@ -51,7 +64,8 @@ enum pool_match {
 int pool_open(const char *path) MUST_CHECK;
 
 /* Reads the published pages at both ends of a range into their places in
- * `buf`, and verifies them.  It may overwrite the rest of `buf`. */
+ * `buf`, and verifies them.  It follows an alias, and may overwrite the rest of
+ * `buf`. */
 struct pool_found pool_read(int pool, const struct pool_range *r,
 			    uint64_t server_time, void *buf);
 
@@ -66,7 +80,7 @@ int pool_add(int pool, struct pool_key key, int dir, const char *path);
 bool pool_stat(int pool, struct pool_key key, struct stat *st);
 /* Whether the key's file is a further link of the one that `st` describes. */
 bool pool_names(int pool, struct pool_key key, const struct stat *st);
-/* Removes the key's name and checksums.  Other links keep the bytes. */
+/* Removes the key's name, checksums and alias.  Other links keep the bytes. */
 void pool_remove(int pool, struct pool_key key);
 
 /* These take the key's file as `fd`, and a CRC32C for each page of the range.
@@ -82,3 +96,12 @@ int pool_set_time(int fd, uint64_t server_time) MUST_CHECK;
 /* Whether the file may have the bytes of this time.  If so, and it has no time
  * yet, it gets this one. */
 bool pool_match_time(int fd, uint64_t server_time);
+
+/* Replaces the aliases of the key's file, which is `fd`. */
+void pool_set_aliases(int pool, struct pool_key key, int fd,
+		      const struct pool_object *aliases, size_t n);
+/* Whether the key has a valid alias.  If so, it gets the key of its file. */
+bool pool_resolve(int pool, struct pool_key key, struct pool_key *target);
+/* For a file whose own object is gone.  Returns whether it has aliases.  If so,
+ * it no longer matches any known server time. */
+bool pool_leave_to_aliases(int fd);

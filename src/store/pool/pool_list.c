@@ -58,7 +58,23 @@ static void pool_list_large(struct pool_list *list, int dir, const char *name,
 	close(fd);
 }
 
-static void pool_list_names(DIR *dir, unsigned subdir, struct pool_list *list)
+static void pool_list_alias(struct pool_list *list, int pool,
+			    struct pool_key key)
+{
+	struct pool_key target;
+	char sums[POOL_PATH];
+
+	if (!pool_resolve(pool, key, &target))
+		return;
+	pool_key_path(target, POOL_SUMS, sums);
+	if (faccessat(pool, sums, F_OK, 0) == 0)
+		pool_list_large(list, pool, sums, key);
+	else
+		pool_list_add(list, pool_tag(key, 0), 1);
+}
+
+static void pool_list_names(int pool, DIR *dir, unsigned subdir,
+			    struct pool_list *list)
 {
 	struct pool_list files = { 0 };
 	const struct dirent *entry;
@@ -78,6 +94,8 @@ static void pool_list_names(DIR *dir, unsigned subdir, struct pool_list *list)
 		} else if (strcmp(suffix, POOL_SUMS) == 0) {
 			map_put(&large, pool_tag(key, 0), list);
 			pool_list_large(list, dirfd(dir), entry->d_name, key);
+		} else if (strcmp(suffix, POOL_ALIAS) == 0) {
+			pool_list_alias(list, pool, key);
 		}
 	}
 	for (size_t i = 0; i < files.n; i++)
@@ -103,7 +121,7 @@ void pool_list_subdir(int pool, unsigned subdir, struct pool_list *list)
 		close(fd);
 		return;
 	}
-	pool_list_names(dir, subdir, list);
+	pool_list_names(pool, dir, subdir, list);
 	closedir(dir);
 }
 

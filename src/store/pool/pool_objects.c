@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/defs.h"
+#include "store/pool/pool.h"
 
 enum {
 	FIRST_SLOTS = 1 << 10,
@@ -88,13 +89,12 @@ void pool_objects_remove(int pool, struct pool_key key)
 
 static bool slot_has_file(int pool, struct pool_key slot, struct pool_key key)
 {
-	char path[POOL_PATH];
+	struct pool_key target;
 	struct stat st;
 
 	if (pool_key_object(slot) != pool_key_object(key))
 		return false;
-	pool_key_path(slot, "", path);
-	return fstatat(pool, path, &st, 0) == 0;
+	return pool_stat(pool, slot, &st) || pool_resolve(pool, slot, &target);
 }
 
 bool pool_objects_has(int pool, struct pool_key key)

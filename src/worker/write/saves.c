@@ -32,18 +32,24 @@ enum { BATCH = 128 };
 struct save {
 	struct list link; /* in one of the lists, or in none */
 	uint64_t file;
-	struct pool_key key;  /* that the store has got last */
-	uint64_t server_time; /* the same */
+	struct pool_object *objects; /* that the store has got last */
+	size_t n_objects;
 	bool has_ended;
 };
 
-/* Changes the key of one file. */
+/* Changes the keys of one file. */
 struct save_update {
 	struct saves *saves;
 	struct mount_wait mount;
-	struct store_req req;
-	struct ufs_version version;
-	char path[];
+	struct store_share share;
+	struct pool_object *objects; /* of `share` */
+	uint64_t length;
+	size_t n_names;
+	struct save_name {
+		char *path;
+		struct ufs_version version;
+		uint64_t server_time;
+	} names[];
 };
 
 static void saves_run(struct saves *s);
@@ -60,10 +66,16 @@ static void saves_move_all(struct list *from, struct list *to)
 		list_push_back(to, list_pop_front(from));
 }
 
+static void save_free(struct save *v)
+{
+	free(v->objects);
+	free(v);
+}
+
 static void save_forget(struct saves *s, struct save *v)
 {
 	list_remove(&v->link);
-	free(map_remove(&s->by_id, v->file));
+	save_free(map_remove(&s->by_id, v->file));
 }
 
 /* Finds or creates the entry.  Returns NULL if there is nothing to share. */
@@ -93,12 +105,13 @@ static void save_end(struct saves *s, struct save *v)
 /* ---- changing keys ---- */
 
 static struct save_update *save_update_new(struct saves *s, uint64_t file,
-					   size_t path_len)
+					   size_t max_names)
 {
-	struct save_update *u = mem_alloc(sizeof(*u) + path_len + 1);
+	struct save_update *u =
+		mem_alloc(sizeof(*u) + max_names * sizeof(*u->names));
 
 	u->saves = s;
-	u->req = (struct store_req){ .loop = s->env->loop, .file = file };
+	u->share.req = (struct store_req){ .loop = s->env->loop, .file = file };
 	s->busy++;
 	env_hold(s->env);
 	return u;
@@ -106,9 +119,13 @@ static struct save_update *save_update_new(struct saves *s, uint64_t file,
 
 static void save_update_end(struct store_req *req, ssize_t)
 {
-	struct save_update *u = container_of(req, struct save_update, req);
+	struct save_update *u =
+		container_of(req, struct save_update, share.req);
 	struct saves *s = u->saves;
 
+	for (size_t i = 0; i < u->n_names; i++)
+		free(u->names[i].path);
+	free(u->objects);
 	free(u);
 	assert(s->busy);
 	s->busy--;
@@ -116,43 +133,76 @@ static void save_update_end(struct store_req *req, ssize_t)
 	env_release(s->env);
 }
 
+/* Leaves out the names that cannot be shared. */
+static void save_update_make_keys(struct save_update *u,
+				  const struct open_mount *m)
+{
+	u->share.objects = u->objects =
+		mem_array(u->n_names + 1, sizeof(*u->objects));
+	for (size_t i = 0; i < u->n_names; i++) {
+		const struct save_name *name = &u->names[i];
+		const struct pool_key key = mount_pool_key(
+			m, name->path, &name->version, u->length);
+
+		if (pool_key_is_set(key))
+			u->objects[u->share.n++] =
+				(struct pool_object){ key, name->server_time };
+	}
+}
+
 static void save_update_on_mount(struct mount_wait *wait, struct open_mount *m,
 				 int, const struct err *)
 {
 	struct save_update *u = container_of(wait, struct save_update, mount);
-	struct save *v = map_get(&u->saves->by_id, u->req.file);
+	struct save *v = map_get(&u->saves->by_id, u->share.req.file);
 
 	if (m && !ufs_identity_needs_read(&m->identity))
-		u->req.key = mount_pool_key(m, u->path, &u->version,
-					    u->req.file_size);
+		save_update_make_keys(u, m);
 	if (m)
 		mount_put(m);
-	if (!v || (pool_key_same(v->key, u->req.key) &&
-		   v->server_time == u->req.server_time)) {
-		save_update_end(&u->req, 0);
+	const size_t size = u->share.n * sizeof(*u->objects);
+
+	if (!v || (v->n_objects == u->share.n &&
+		   (!size || memcmp(v->objects, u->objects, size) == 0))) {
+		save_update_end(&u->share.req, 0);
 		return;
 	}
-	v->key = u->req.key;
-	v->server_time = u->req.server_time;
-	store_share(u->saves->env->store, &u->req, save_update_end);
+	free(v->objects);
+	v->objects = size ? mem_copy(u->objects, size) : NULL;
+	v->n_objects = u->share.n;
+	store_share(u->saves->env->store, &u->share, save_update_end);
 }
 
 /* During a move, the version may already belong to the next path. */
-static void saves_share(struct saves *s, const struct file_info *f)
+static bool save_is_confirmed(const struct file_info *f)
 {
-	struct save_update *u;
+	return !f->staged.draft && !f->changing && f->path.len &&
+	       f->version.len &&
+	       f->version.len <= sizeof((struct ufs_version){ 0 }.bytes);
+}
 
-	if (f->staged.draft || f->changing || !f->path.len || !f->version.len ||
-	    f->version.len > sizeof(u->version.bytes) || s->env->stopping)
+/* `names` describes one file under each of its `n` hard links. */
+static void saves_share(struct saves *s, const struct file_info *names,
+			size_t n)
+{
+	struct save_update *u = NULL;
+
+	for (const struct file_info *f = names; f < names + n; f++) {
+		if (!save_is_confirmed(f) || s->env->stopping)
+			continue;
+		u = u ? u : save_update_new(s, f->id, n);
+		struct save_name *name = &u->names[u->n_names++];
+
+		name->path = mem_strn(f->path.ptr, f->path.len);
+		memcpy(name->version.bytes, f->version.ptr, f->version.len);
+		name->version.len = (uint8_t)f->version.len;
+		name->server_time = f->server_time;
+	}
+	if (!u)
 		return;
-	u = save_update_new(s, f->id, f->path.len);
-	memcpy(u->path, f->path.ptr, f->path.len);
-	memcpy(u->version.bytes, f->version.ptr, f->version.len);
-	u->version.len = (uint8_t)f->version.len;
-	u->req.file_size = f->length;
-	u->req.server_time = f->server_time;
+	u->length = names->length;
 	u->mount.done = save_update_on_mount;
-	mount_get(s->mounts, &u->mount, f->mount);
+	mount_get(s->mounts, &u->mount, names->mount);
 }
 
 /* ---- batches ---- */
@@ -183,9 +233,13 @@ static void saves_on_reply(struct cluster_call *call, int code,
 	saves_note_answer(s, s->asked_id);
 	if (!code && !r->live)
 		save_end(s, map_get(&s->by_id, s->asked_id));
-	for (size_t i = 0; !code && i < r->others.n; i++) {
-		saves_note_answer(s, r->others.at[i].id);
-		saves_share(s, &r->others.at[i]);
+	for (size_t i = 0, n; !code && i < r->others.n; i += n) {
+		const struct file_info *names = &r->others.at[i];
+
+		for (n = 1; i + n < r->others.n && names[n].id == names->id;)
+			n++;
+		saves_note_answer(s, names->id);
+		saves_share(s, names, n);
 	}
 	saves_move_all(&s->asked, &s->queued);
 	s->busy--;
@@ -205,7 +259,7 @@ static void saves_start_batch(struct saves *s)
 
 		if (v->has_ended) {
 			store_share(s->env->store,
-				    &save_update_new(s, v->file, 0)->req,
+				    &save_update_new(s, v->file, 0)->share,
 				    save_update_end);
 		} else {
 			list_push_back(&s->asked, &v->link);
@@ -341,6 +395,6 @@ void saves_close(struct saves *s)
 	const struct map_slot *slot;
 
 	for (size_t at = 0; (slot = map_next(&s->by_id, &at));)
-		free(slot->value);
+		save_free(slot->value);
 	map_close(&s->by_id);
 }

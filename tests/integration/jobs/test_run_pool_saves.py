@@ -221,6 +221,63 @@ def test_a_save_just_before_the_exit_is_shared(node: Node, how: str) -> None:
     assert len(node.pooled()) == 1
 
 
+# Each script leaves $M under the names d/a and d/b.
+LINKS = {
+    "at once": "cp $M t; mv t d/a; ln d/a d/b",
+    "later": f"cp $M d/a; {PERSIST}; ln d/a d/b",
+    "renamed": f"cp $M a; ln a b; {PERSIST}; mv a b d",
+    "first name removed": f"cp $M t; ln t d/a; ln t d/b; {PERSIST}; rm t",
+    "rewritten": f"echo > d/a; ln d/a d/b; {PERSIST}; cp $M d/b",
+}
+
+
+@pytest.mark.parametrize("how", LINKS)
+def test_each_hard_link_of_a_save_is_shared(node: Node, how: str) -> None:
+    node.run("out", "mkdir d; " + LINKS[how])
+    assert len(node.pooled()) == 1
+    node.take_requests()
+    assert node.run("out/d", "cat a b") == MODEL * 2
+    assert not node.take_requests()["get"]
+
+
+def test_a_link_stays_shared_if_a_later_job_replaces_the_other_name(
+        node: Node) -> None:
+    (node.home / "model").write_bytes(DATA)
+    node.run("out", "mkdir d; cp $M d/last; ln d/last d/best")
+    node.run("out", "cmp d/last $M; echo new > t; mv t d/last")
+    assert node.run("out/d", "cat last best") == b"new\n" + DATA
+    assert not node.take_requests()["get"]
+
+
+def test_a_gateway_finds_a_hard_link(node: Node) -> None:
+    (node.home / "model").write_bytes(MODEL[:1000])
+    node.run("out", "cp $M a; ln a b")
+    with node.job() as job:
+        assert job.read("bucket", "out/b") == MODEL[:1000]
+    assert not node.take_requests()["get"]
+
+
+def test_a_link_that_another_writer_has_replaced_is_fetched(node: Node) -> None:
+    node.run("out", "mkdir d; cp $M d/a; ln d/a d/b")
+    node.s3.put("out/d/b", MODEL[::-1])
+    assert node.run("out/d", "cat a b") == MODEL + MODEL[::-1]
+
+
+def test_a_save_leaves_the_pool_with_its_last_link(node: Node) -> None:
+    node.run("out", f"cp $M a; ln a b; {PERSIST}; rm a b")
+    assert not node.pooled()
+
+
+@pytest.mark.full
+def test_many_files_are_linked(node: Node) -> None:
+    """Their names do not fit into one reply of the leader."""
+    node.run("out", "mkdir -p d/0; split -n 120 $M d/0/; "
+                    "for i in $(seq 19); do cp -al d/0 d/$i; done")
+    assert len(node.pooled()) == 120
+    assert node.run("out/d", "LC_ALL=C; cat */*") == MODEL * 20
+    assert not node.take_requests()["get"]
+
+
 @pytest.mark.full
 def test_many_files_are_renamed_and_deleted(node: Node) -> None:
     node.run("out", f"mkdir t u; split -n 400 $M t/; split -n 200 $M u/; "

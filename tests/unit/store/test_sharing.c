@@ -99,6 +99,64 @@ static void assert_found(uint64_t file, uint64_t size, size_t head, size_t tail)
 	free(buf);
 }
 
+enum { LINK = 100, TIME = 1000 };
+
+/* Gives object 1 the alias LINK, or takes it away. */
+static struct pool_key set_alias(size_t n)
+{
+	as(A, LINK);
+	const struct pool_object alias = { f.key, TIME };
+
+	as(A, 1);
+	const int fd = open(backing_path(1), O_RDONLY);
+
+	pool_set_aliases(store_pool(f.store), f.key, fd, &alias, n);
+	close(fd);
+	return alias.key;
+}
+
+static bool alias_is_read(struct pool_key key, uint64_t size, uint64_t time)
+{
+	char *buf = mem_alloc(size), *wanted = mem_alloc(size);
+	const struct pool_found found = pool_read(
+		store_pool(f.store), &(struct pool_range){ key, size, 0, size },
+		time, buf);
+
+	pattern(1, 0, wanted, size);
+	assert_memory_equal(buf, wanted, found.head);
+	free(wanted);
+	free(buf);
+	return found.head == size;
+}
+
+static void an_alias_ends_with_its_object_or_its_file(void **)
+{
+	const uint64_t size = sizes[1];
+
+	need_pool();
+	fill_pages(A, 1, size, 0, 0);
+	const struct pool_key key = set_alias(1);
+
+	assert_true(alias_is_read(key, size, TIME));
+	assert_false(alias_is_read(key, size, TIME + 5));
+	assert_false(alias_is_read(key, size, TIME));
+
+	set_alias(1);
+	set_alias(0);
+	assert_false(alias_is_read(key, size, TIME));
+
+	set_alias(1);
+	pool_remove(store_pool(f.store), key);
+	assert_false(alias_is_read(key, size, TIME));
+
+	/* On some servers, the next file with that key may have other bytes. */
+	set_alias(1);
+	pool_remove(store_pool(f.store), f.key);
+	fill_pages(B, 1, size, 0, 0);
+	assert_found(1, size, size, 0);
+	assert_false(alias_is_read(key, size, TIME));
+}
+
 static void jobs_fill_one_file_together(void **)
 {
 	need_pool();
@@ -279,6 +337,7 @@ static void a_path_gives_its_key(void **)
 	cmocka_unit_test_setup_teardown(test, setup_jobs, teardown_jobs)
 
 TEST_MAIN(WITH_JOBS(jobs_fill_one_file_together),
+	  WITH_JOBS(an_alias_ends_with_its_object_or_its_file),
 	  WITH_JOBS(a_published_page_keeps_its_bytes),
 	  WITH_JOBS(a_damaged_file_is_replaced),
 	  WITH_JOBS(an_interrupted_write_is_completed),
