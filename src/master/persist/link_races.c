@@ -9,6 +9,9 @@
  * A target that leaves the mount, such as an absolute one, may enter it again
  * at any of its names.  So each of its suffixes is followed from the root.
  *
+ * A new leader does not know what earlier ones have removed.  For as long as
+ * that would count, the other link must lead to something that exists.
+ *
  * Failures: if a lookup fails, the operation is retried.  If the storage denies
  * one, or too many are needed, the conflict stands.
  */
@@ -74,6 +77,12 @@ void link_races_note_vacated(const struct scheduled_op *s)
 				vacated_key(v.mount, top, VACATED_BELOW), now);
 }
 
+void link_races_init(struct persister *p)
+{
+	if (persist_ops_totals(persister_tree(p)).ended)
+		p->vacated_since_ms = persister_now_ms(p) + 1;
+}
+
 void link_races_close(struct persister *p)
 {
 	map_close(&p->vacated[0]);
@@ -100,6 +109,16 @@ static void count_vacating(void *owner, struct order_entry *e)
 				 is_at_or_below(v.path, search->path);
 }
 
+/* Whether an operation that ended then counts for the link of `s`.  0: never.
+ */
+static bool is_recent(const struct scheduled_op *s, uint64_t ended_ms)
+{
+	const uint64_t made_ms =
+		s->hold.change ? s->hold.change->ms : s->made_ms;
+
+	return ended_ms && ended_ms + VACATED_MS > made_ms;
+}
+
 /* Whether we remove or rename the path, as far as the link of `s` is concerned.
  */
 static bool is_vacated(const struct scheduled_op *s, schema_bytes path,
@@ -109,11 +128,9 @@ static bool is_vacated(const struct scheduled_op *s, schema_bytes path,
 	const uintptr_t ended_ms =
 		(uintptr_t)(map_get(&s->p->vacated[0], key)
 				    ?: map_get(&s->p->vacated[1], key));
-	const uint64_t made_ms =
-		s->hold.change ? s->hold.change->ms : s->made_ms;
 	struct vacated_search search = { path, scope, 0 };
 
-	if (ended_ms && ended_ms + VACATED_MS > made_ms)
+	if (is_recent(s, ended_ms))
 		return true;
 	order_each(&s->p->order, s->storage->mount, path, count_vacating,
 		   &search);
@@ -130,6 +147,7 @@ struct link_check {
 	struct storage *storage;
 	struct storage_req req;
 	unsigned lookups;
+	bool has_target; /* A walk has ended at an existing entry. */
 	/* Its paths begin with a slash, at the mount's root.  Between two walks
 	 * its `path` is NULL. */
 	struct path_walk walk;
@@ -248,6 +266,7 @@ static void check_continue(struct link_check *c, struct scheduled_op *s,
 		} else if (path_walk_at_end(w) &&
 			   !is_vacated(s, walk_prefix(c, w->resolved),
 				       VACATED_BELOW)) {
+			c->has_target |= !c->req.code;
 			walk_end(c);
 		} else if (path_walk_at_end(w) || c->lookups == LOOKUPS_MAX ||
 			   is_vacated(s, walk_prefix(c, path_walk_name_end(w)),
@@ -259,7 +278,10 @@ static void check_continue(struct link_check *c, struct scheduled_op *s,
 			return;
 		}
 	}
-	check_give_way(c, s, v);
+	if (!c->has_target && is_recent(s, s->p->vacated_since_ms))
+		check_keep_conflict(c, s);
+	else
+		check_give_way(c, s, v);
 }
 
 /* `link` is the entry at the walk's next name, or NULL if that is no link. */

@@ -16,6 +16,7 @@
 #include "core/namespace/conditions/seen_symlinks.h"
 #include "master/persist/state.h"
 
+void link_races_init(struct persister *p);
 void link_races_close(struct persister *p);
 
 /* Call when a delete or move has got its result. */

@@ -213,6 +213,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->searches);
 	list_init(&p->not_removed);
 	rechecks_init(p);
+	link_races_init(p);
 	list_init(&p->waiting_listings);
 	recoveries_init(p);
 	list_init(&p->ended);

@@ -178,6 +178,8 @@ struct persister {
 	/* When paths were removed or renamed (link_races.c).  When the first
 	 * map is full, it replaces the second. */
 	struct map vacated[2];
+	/* The start of this term if they lack earlier operations; or 0. */
+	uint64_t vacated_since_ms;
 	struct task work;
 	bool work_posted;
 	struct timer alarm;

@@ -210,6 +210,32 @@ def test_a_link_to_what_we_take_away_is_a_conflict(site):
     assert (found["removed"], found["old"]) == ("1\n", "-> kept")
 
 
+def test_a_new_leader_does_not_give_way_to_a_dangling_link(cluster, workdir):
+    """It does not know what the previous leader has removed."""
+    targets = {"dangling": "removed", "indirect": "dangling", "valid": "kept",
+               "absolute": "/any/mountpoint/kept"}
+    master = cluster.master_node(listen="127.0.0.1:%d" % free_ports(1)[0])
+    cluster.worker_node("w")
+    site = Directory(cluster.program, workdir)
+    site.put("removed")
+    site.put("kept")
+    cluster.fs("mount", "--writable", "/m", site.top.as_uri())
+    cluster.fs("rm", "/m/removed")
+    cluster.fs("persist", "/m")
+    master.kill()
+    master.start("master", "--set", "master.listen=" + cluster.master)
+    cluster.wait_workers(1)
+    at = pathlib.Path(cluster.fuse_node("f", "-o", "writable").at("m"))
+    assert os.listdir(at) == ["kept"]
+    for name, target in targets.items():
+        site.link(name, target)
+        (at / name).symlink_to("ours")
+    cluster.fs("persist", "/m", check=False)
+    assert_stored(site, {name: "-> " + to for name, to in targets.items()} | {
+        "kept": THEIRS, "dangling.conflict": "-> ours",
+        "indirect.conflict": "-> ours"})
+
+
 @with_links
 def test_a_change_long_before_is_no_conflict(site):
     def theirs():
