@@ -17,6 +17,9 @@
  * If all attempts get that after a HEAD has agreed with the condition, and a
  * listing agrees too, one more is made without the header.  If it succeeds, all
  * later requests of its kind are checked only by their HEAD.
+ *
+ * That server also lets If-None-Match pass over an object, so the header cannot
+ * replace a denied HEAD.  On Ceph, a listing replaces it.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -66,6 +69,39 @@ static void publish_choose_header(struct s3_write *x,
 	p->enforced = s3_config_is_amazon(&x->s3->config) && !p->omitted;
 }
 
+/* ---- the target in a listing ---- */
+
+static char *publish_key(const struct s3_write *x)
+{
+	return mem_printf("%s%s", x->s3->config.prefix, x->target);
+}
+
+static void publish_list_target(struct s3_write *x, http_step_fn then)
+{
+	struct http_step *s = http_step_new(&x->http, "GET", NULL);
+	char *key = publish_key(x);
+
+	s3_query_key(&s->query, &x->s3->config, key, &x->doubt.cursor);
+	free(key);
+	http_step_start(s, then);
+}
+
+/* Returns as s3_query_find_key() does.  `code` is the step's result. */
+static int publish_take_page(struct http_step *s, int code, struct ufs_stat *st)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	char *key = publish_key(x);
+	const int found =
+		code ? -EIO
+		     : s3_query_find_key(&s->answer, key, &x->doubt.cursor, st,
+					 &x->http.w->err);
+
+	free(key);
+	if (found != -EAGAIN)
+		text_clear(&x->doubt.cursor);
+	return found;
+}
+
 /* ---- the check before a request ---- */
 
 /* The size is needed only to recognize an earlier attempt of this write. */
@@ -94,6 +130,36 @@ static int publish_take_target(struct s3_step *s, struct ufs_stat *st)
 	return 0;
 }
 
+static void publish_end_check(struct s3_write *x, int code,
+			      const struct ufs_stat *st, const char *tag)
+{
+	const struct ufs_condition *c = &x->http.w->condition;
+
+	if (code == -EACCES && x->doubt.use == S3_CONDITION_MISJUDGED)
+		x->doubt.use = S3_CONDITION_USABLE;
+	/* A lenient condition follows a target that has vanished. */
+	publish_choose_header(x, code == -ENOENT && c->lenient ? UFS_IF_ABSENT
+							       : c->kind);
+	x->doubt.was_checked = !code || code == -ENOENT;
+	http_publish_seen(&x->http, code, st, tag);
+}
+
+/* A listing that is denied or useless leaves the target unchecked. */
+static void on_unreadable_listed(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	struct ufs_stat st = { 0 };
+	const int found = publish_take_page(s, code, &st);
+
+	if (found == -EAGAIN)
+		publish_list_target(x, on_unreadable_listed);
+	else if (code && code != -ENOENT && !s3_step_is_rejected(s, code))
+		publish_end_check(x, code, &st, nullptr);
+	else
+		publish_end_check(x, found == -EIO ? -EACCES : found, &st,
+				  nullptr);
+}
+
 static void on_target_seen(struct http_step *http, int code)
 {
 	struct s3_write *x = s3_write_of(http->write);
@@ -108,13 +174,11 @@ static void on_target_seen(struct http_step *http, int code)
 		code = -EACCES;
 	if (!code)
 		code = publish_take_target(s, &st);
-	if (code == -EACCES && x->doubt.use == S3_CONDITION_MISJUDGED)
-		x->doubt.use = S3_CONDITION_USABLE;
-	/* A lenient condition follows a target that has vanished. */
-	publish_choose_header(x, code == -ENOENT && c->lenient ? UFS_IF_ABSENT
-							       : c->kind);
-	x->doubt.was_checked = !code || code == -ENOENT;
-	http_publish_seen(http->write, code, &st, s->tag);
+	if (code == -EACCES && c->lenient && c->kind != UFS_ALWAYS &&
+	    x->http.publish.send && s->call.answer.server == S3_SERVER_CEPH)
+		publish_list_target(x, on_unreadable_listed);
+	else
+		publish_end_check(x, code, &st, s->tag);
 }
 
 static struct s3_step *publish_new_head(struct s3_write *x)
@@ -228,31 +292,19 @@ static bool publish_count_412(struct http_step *s)
 	       d->bare_412s && (d->quoted_412s || !if_match);
 }
 
-static char *publish_key(const struct s3_write *x)
-{
-	return mem_printf("%s%s", x->s3->config.prefix, x->target);
-}
-
-static void publish_list_target(struct s3_write *x);
-
 /* In any case a HEAD follows, which may still find a conflict. */
 static void on_target_listed(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
 	const struct ufs_condition *c = &x->http.w->condition;
 	struct s3_doubt *d = &x->doubt;
-	char *key = publish_key(x);
 	struct ufs_stat st = { 0 };
-	const int found = code ? -EIO
-			       : s3_query_find_key(&s->answer, key, &d->cursor,
-						   &st, &x->http.w->err);
+	const int found = publish_take_page(s, code, &st);
 
-	free(key);
 	if (found == -EAGAIN) {
-		publish_list_target(x);
+		publish_list_target(x, on_target_listed);
 		return;
 	}
-	text_clear(&d->cursor);
 	if (c->kind == UFS_IF_ABSENT
 		    ? found == -ENOENT
 		    : !found && ufs_version_equal(&st.version, &c->version)) {
@@ -260,16 +312,6 @@ static void on_target_listed(struct http_step *s, int code)
 		x->http.publish.extra_attempts = 1;
 	}
 	http_publish_sent(&x->http, code == -ECANCELED ? code : d->code, true);
-}
-
-static void publish_list_target(struct s3_write *x)
-{
-	struct http_step *s = http_step_new(&x->http, "GET", NULL);
-	char *key = publish_key(x);
-
-	s3_query_key(&s->query, &x->s3->config, key, &x->doubt.cursor);
-	free(key);
-	http_step_start(s, on_target_listed);
 }
 
 static void publish_warn(struct s3 *s3)
@@ -331,7 +373,7 @@ void s3_publish_sent(struct http_step *s, int code)
 	x->doubt.was_rejected = rejected;
 	if (failed && code != -ECANCELED && publish_count_412(s)) {
 		x->doubt.code = code;
-		publish_list_target(x);
+		publish_list_target(x, on_target_listed);
 		return;
 	}
 	http_publish_sent(

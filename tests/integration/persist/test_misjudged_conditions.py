@@ -1,5 +1,7 @@
 """Servers that answer 412 although a write's condition holds."""
 
+import json
+
 import pytest
 from test_lone_writer import WRITES, Job, count
 
@@ -165,10 +167,11 @@ def test_amazon_and_google_are_believed(s3, driver, host):
     assert conditions(s3, "put") == [True] * 3 and not count(s3, "list")
 
 
+@pytest.mark.parametrize("head", ["allowed", "denied"])
 @pytest.mark.parametrize("versioning", ["Enabled", "Suspended"])
 def test_a_job_on_ceph_stores_its_changes_and_finds_conflicts(
-        rgw, program, workdir, versioning):
-    client, bucket = rgw.client(), "misjudged-" + versioning.lower()
+        rgw, program, workdir, versioning, head):
+    client, bucket = rgw.client(), f"misjudged-{versioning.lower()}-{head}"
 
     def put(key, body):
         client.put_object(Bucket=bucket, Key=key, Body=body)
@@ -183,17 +186,25 @@ def test_a_job_on_ceph_stores_its_changes_and_finds_conflicts(
         put(key, b"0\n")
     client.delete_object(Bucket=bucket, Key="deleted")
     set_versioning(versioning)
+    if head == "denied":
+        client.put_bucket_policy(Bucket=bucket, Policy=json.dumps({
+            "Version": "2012-10-17", "Statement": [{
+                "Effect": "Deny", "Principal": "*", "Action": "s3:GetObject",
+                "Resource": [f"arn:aws:s3:::{bucket}/{key}" for key in (
+                    "old", "deleted", "contested", "new")]}]}))
     job = Job(program, workdir, {
         "AWS_ENDPOINT_URL": rgw.endpoint, "AWS_ACCESS_KEY_ID": ceph.ACCESS_KEY,
         "AWS_SECRET_ACCESS_KEY": ceph.SECRET_KEY}, "--ufs", "s3://" + bucket,
         "out")
     # Files that wait for each other would be staged, as multipart uploads.
     status, messages = job.run(
-        "echo 1 >out/old; sync_; echo 1 >>out/log; sync_\n"
+        "ls out >&2; echo 1 >out/old; sync_; echo 1 >>out/log; sync_\n"
         "echo 1 >out/deleted; sync_\n"
         "echo 1 >out/contested; echo 1 >out/new; theirs",
         lambda: [put(key, b"theirs") for key in ("contested", "new")])
 
+    if head == "denied":
+        client.delete_bucket_policy(Bucket=bucket)
     keys = [o["Key"] for o in client.list_objects_v2(Bucket=bucket)["Contents"]]
     assert {key.partition("-")[0]: client.get_object(
         Bucket=bucket, Key=key)["Body"].read() for key in keys} == {
