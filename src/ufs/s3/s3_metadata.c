@@ -75,13 +75,11 @@ static void class_warn_of_default(const struct s3_write *x, const char *class)
 	log_job_outcome(
 		"changed objects get the default storage class",
 		"storage class cannot be kept",
-		"error=\"%s://%s/%s%s: %s %s; a lifecycle rule can move "
-		"the object back\"",
-		c->scheme, c->bucket, c->prefix, x->target,
-		x->class_is_suspect ? "the storage rejects its class"
-				    : "reads would need a restore in its "
-				      "class",
-		class);
+		"error=\"%s://%s/%s%s had the class %s, %s; a lifecycle "
+		"rule can move the object back\"",
+		c->scheme, c->bucket, c->prefix, x->target, class,
+		x->class_is_suspect ? "which the storage rejects for a write"
+				    : "which cannot be read without a restore");
 }
 
 /* A policy may forbid the class.  But a denial often passes, so the first

@@ -266,10 +266,10 @@ static int keeper_check_renames(struct keeper *k)
 	return rv;
 }
 
-#define CONFLICT_REMEDIES                                                     \
-	", because another program wrote that name; rename or remove one of " \
-	"the two, and give each job its own names, or let the last upload "   \
-	"win with --option " LAST_WINS_OPTION "=true"
+#define CONFLICT_REMEDIES                                                    \
+	", because another program wrote the original name; keep one of "    \
+	"the two files; next time, give each job its own names, or let the " \
+	"last upload win with --option " LAST_WINS_OPTION "=true"
 
 /* A job's rotation may have removed its conflict file unnoticed.  The user of a
  * mount is told to do that, so there only the remaining files count. */
