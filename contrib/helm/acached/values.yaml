@@ -283,8 +283,8 @@ gateways:
     auth: secret
     # Without `tlsSecret`: true serves other pods over plain HTTP, which exposes
     # the users' secret keys to the network.  With false, only `kubectl
-    # port-forward` reaches the gateway.  null is like false, but an upgrade that
-    # would cut off the service fails, as does another type than ClusterIP.
+    # port-forward` reaches the gateway.  null is like false, but the chart
+    # fails if an upgrade would cut off the service, or its type is not ClusterIP.
     plainHttp: null
     service: {type: ClusterIP, port: 9870, annotations: {}}
   web:
