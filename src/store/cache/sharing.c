@@ -462,7 +462,8 @@ static ssize_t sharing_read_work(struct task *t)
 		r->found.head == range.len &&
 		(range.len == range.size ||
 		 ((!range.offset || range.offset + range.len == range.size) &&
-		  pool_has_all(r->req.store->pool, range.key, range.size)));
+		  pool_has_all(r->req.store->pool, range.key, range.size,
+			       r->req.server_time)));
 	return (ssize_t)r->found.head;
 }
 

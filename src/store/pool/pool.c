@@ -342,10 +342,11 @@ static struct pool_found pool_read_file(int pool, const struct pool_range *r,
 				    r->len - MIN(end * POOL_PAGE, r->len) };
 }
 
-bool pool_has_all(int pool, struct pool_key key, uint64_t size)
+/* Closes `fd`, which is the key's file or -1. */
+static bool pool_file_has_all(int pool, struct pool_key key, uint64_t size,
+			      int fd)
 {
 	const struct pool_range all = { .key = key, .size = size, .len = size };
-	const int fd = pool_open_file(pool, key, "", O_RDONLY);
 	size_t first, end;
 
 	if (fd < 0)
@@ -357,6 +358,20 @@ bool pool_has_all(int pool, struct pool_key key, uint64_t size)
 	free(words);
 	close(fd);
 	return first == pool_pages(&all);
+}
+
+bool pool_has_all(int pool, struct pool_key key, uint64_t size,
+		  uint64_t server_time)
+{
+	struct pool_key target = key;
+
+	if (pool_file_has_all(pool, key, size,
+			      pool_open_file(pool, key, "", O_RDONLY)))
+		return true;
+
+	const int fd = alias_follow(pool, key, server_time, &target);
+
+	return pool_file_has_all(pool, target, size, fd);
 }
 
 /* A key can have both a file and an alias, since a job that reads through the

@@ -69,8 +69,10 @@ int pool_open(const char *path) MUST_CHECK;
 struct pool_found pool_read(int pool, const struct pool_range *r,
 			    uint64_t server_time, void *buf);
 
-/* Whether all pages of the object are published.  None is verified. */
-bool pool_has_all(int pool, struct pool_key key, uint64_t size);
+/* Whether all pages of the object are published, in its own file or through an
+ * alias.  None is verified. */
+bool pool_has_all(int pool, struct pool_key key, uint64_t size,
+		  uint64_t server_time);
 
 /* Makes `path` a link to the key's file.  Returns 0 or -errno. */
 int pool_adopt(int pool, struct pool_key key, int dir, const char *path);

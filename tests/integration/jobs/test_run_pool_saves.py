@@ -240,6 +240,18 @@ def test_each_hard_link_of_a_save_is_shared(node: Node, how: str) -> None:
     assert not node.take_requests()["get"]
 
 
+def test_a_large_save_costs_the_same_under_each_link(node: Node) -> None:
+    (node.home / "model").write_bytes(DATA)
+    node.options = ["--set", "cluster.timeout-scale=10"]
+    node.run("out", "mkdir d; cp $M d/a; ln d/a d/b")
+    node.take_requests()
+    heads = []
+    for name in "ab":
+        assert node.run("out/d", f"ls -l >&2; cat {name}") == DATA
+        heads.append(node.take_requests()["head"])
+    assert heads[0] == heads[1]
+
+
 def test_a_link_stays_shared_if_a_later_job_replaces_the_other_name(
         node: Node) -> None:
     (node.home / "model").write_bytes(DATA)
