@@ -253,11 +253,11 @@ int textfile_open(struct textfile *f, const char *path, size_t max,
 	return close_input(path, fd, textfile_read(f, fd, max, err), err);
 }
 
-/* Returns the length up to and including the last `end`, or 0.  CRs at the very
- * end do not count, since an LF may follow. */
+/* Returns the length up to and including the last `end` before any NUL, or 0.
+ * CRs at the very end do not count, since an LF may follow. */
 static size_t length_through(const struct textfile *f, char end)
 {
-	size_t len = f->len;
+	size_t len = f->len ? strnlen(f->text, f->len) : 0;
 
 	while (end == '\r' && len && f->text[len - 1] == end)
 		len--;
@@ -290,6 +290,8 @@ static int chunks_next(struct chunks *c, struct err *err)
 		n = rest->len;
 	else if (!c->has_lf)
 		n = length_through(rest, '\r');
+	if (!n && rest->len && memchr(rest->text, '\0', rest->len))
+		n = rest->len; /* prepare() refuses it. */
 	if (!n && rest->len >= LINE_SIZE_MAX)
 		return err_set(err, -EINVAL,
 			       "not a text file: line %u is longer than 1 MiB",

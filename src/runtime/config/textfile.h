@@ -42,7 +42,8 @@ void textfile_close(struct textfile *f);
 char *textfile_line(struct textfile *f);
 
 /* Calls `fn` for each line of a file of any size, as soon as it has been
- * read.  Stops if `fn` returns a positive number, and returns that number. */
+ * read.  So the lines before one with a NUL are passed on.  Stops if `fn`
+ * returns a positive number, and returns that number. */
 int textfile_each_line(const char *path, int (*fn)(void *arg, char *line),
 		       void *arg, struct err *err) MUST_CHECK;
 

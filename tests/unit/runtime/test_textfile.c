@@ -173,8 +173,24 @@ static int read_long_file(const char *line_end, unsigned zeros, char last)
 	fwrite((char[]){ last, 0 }, 1 + zeros, 1, out);
 	fclose(out);
 	rv = textfile_each_line(path, expect_number, &next, &err);
-	assert_true(rv || next == LONG_LINES);
+	if (*line_end) /* Only a line with a NUL is withheld. */
+		assert_int_equal(next, LONG_LINES - (last == '\0'));
 	return rv;
+}
+
+static unsigned lines_before_binary_data(void)
+{
+	static const char data[] = "/00000000\n/00000001\nPK\0\n\0\n";
+	const char *path = tempdir_file(dir, "f", "");
+	FILE *out = fopen(path, "w");
+	unsigned next = 0;
+
+	fwrite(data, sizeof(data) - 1, 1, out);
+	fclose(out);
+	assert_int_equal(textfile_each_line(path, expect_number, &next, &err),
+			 -EINVAL);
+	assert_non_null(strstr(err.msg, "line 3 contains a NUL"));
+	return next;
 }
 
 static void a_long_file_is_read_in_chunks(void **)
@@ -183,6 +199,7 @@ static void a_long_file_is_read_in_chunks(void **)
 	assert_int_equal(read_long_file("\r", 0, '\r'), 0);
 	assert_int_equal(read_long_file("\n", 0, '\0'), -EINVAL);
 	assert_non_null(strstr(err.msg, "line 120000 contains a NUL"));
+	assert_int_equal(lines_before_binary_data(), 2);
 	assert_int_equal(read_long_file("", 0, '\n'), -EINVAL);
 	assert_non_null(strstr(err.msg, "line 1 is longer"));
 }
