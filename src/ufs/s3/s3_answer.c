@@ -89,6 +89,9 @@ void s3_answer_correct_status(const struct s3_answer *a,
 {
 	if (a->server == S3_SERVER_RCLONE && s3_answer_hides_range(http))
 		http->status = 206;
+	if (a->server == S3_SERVER_SEAWEEDFS && http->status == 200 &&
+	    http->length == 0 && strcmp(http->etag, "\"\"") == 0)
+		http->status = 404;
 }
 
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value)

@@ -45,7 +45,8 @@ void s3_answer_take(struct s3_answer *a, const char *name, const char *value);
 
 /* Whether the response has status 200, but only a part of the object. */
 bool s3_answer_hides_range(const struct http_answer *http);
-/* rclone always answers so.  Call this after each header, to give such a
- * response status 206. */
+/* Call this after each header.  rclone always answers as above, which becomes
+ * status 206.  In a versioned bucket, SeaweedFS shows a directory as an object
+ * with an empty ETag, which becomes status 404. */
 void s3_answer_correct_status(const struct s3_answer *a,
 			      struct http_answer *http);

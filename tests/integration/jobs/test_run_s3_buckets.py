@@ -176,6 +176,24 @@ def test_each_change_is_stored(cluster, server, kind):
         job.run("diff -r --no-dereference source data", "--cache-dir=cold")
 
 
+@pytest.mark.full
+@pytest.mark.parametrize("server", [Seaweed], indirect=True)
+def test_a_directory_is_no_object_on_versioned_seaweedfs(cluster, server):
+    """That server answers a HEAD of the directory's name with status 200."""
+    job, s3 = Job(cluster), server.client()
+    s3.create_bucket(Bucket="directories")
+    set_versioning(s3, "directories", "Enabled")
+    for name in "moved/a", "moved/deep/b", "removed/c", "read/deep/d":
+        s3.put_object(Bucket="directories", Key="run/" + name, Body=b"x")
+    s3.put_object(Bucket="directories", Key="run/empty", Body=b"")
+    job.storage = ["--ufs", "s3://directories/run", "--persist-timeout=30s",
+                   *acached.s3_options(server.endpoint, *server.keys)]
+    job.run("cd data && cat read/deep/d empty && mv moved new && rm -r removed")
+    assert sorted(in_bucket(s3, "directories")) == [
+        "empty", "new/a", "new/deep/b", "read/deep/d"]
+    assert "warning" not in job.errors
+
+
 def test_the_last_upload_can_still_warn(cluster):
     """With this write type, the upload begins after the command has ended."""
     job = Job(cluster)
