@@ -185,7 +185,7 @@ static void warn_of_other_link(const struct scheduled_op *s,
 		v.path = v.to;
 	if (persister_op_path(s->p, &v, path) >= 0)
 		log_job_outcome(
-			"a symbolic link was replaced",
+			"a symbolic link was dropped",
 			"link of another writer stays",
 			"error=\"another program has also made the link "
 			"%s in the storage, and its link stays; to keep "
