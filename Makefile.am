@@ -46,7 +46,8 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 #              [HEURISTICS=1] [RESUME=1]
 # bench-readme measures the tables of tests/bench/results.md,
 # doc/operators/sizing.md and README.md, and writes them there.
-.PHONY: bench bench-readme doc
+# bench-pack writes the archives of tests/bench/gpu.md into bench-results.
+.PHONY: bench bench-pack bench-readme doc
 run_bench = $(top_srcdir)/tests/python $(top_srcdir)/tests/bench/run \
 	--program ./acached --out bench-results $${QUICK:+--size=quick} \
 	$${PROFILE:+--profile} $${STORAGES:+"--storages=$$STORAGES"} \
@@ -67,6 +68,8 @@ bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 check-local: $(bench_needs)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)
+bench-pack: acached$(EXEEXT) tests/bench/s3/endpoint$(EXEEXT)
+	$(run_bench) --pack
 bench-readme: $(bench_needs)
 	$(run_bench) --published --readme $(top_srcdir)/tests/bench/results.md \
 		--readme $(top_srcdir)/doc/operators/sizing.md \

@@ -1,9 +1,6 @@
 """Measures the CPU time of first reads and of a save over HTTPS, in all and for
 the busiest thread, which bounds the rate however many cores there are."""
 
-import collections
-import contextlib
-import glob
 import json
 import os
 import sys
@@ -24,19 +21,6 @@ LOOPS = 4  # so that the threads divide their work as on a large node
 NOTE = "The cipher is AES-128-GCM, and acached has %d loops per role." % LOOPS
 SHARDS = 16
 STREAM, LOADER, SAVE = "one large file", "a loader's shards", "a checkpoint"
-
-
-def thread_seconds(system):
-    """{(role, is the main thread, thread ID): CPU time}"""
-    found = collections.Counter()
-    for pid in system.pids():
-        role = system.part_of(pid)
-        for path in glob.glob("/proc/%d/task/*/schedstat" % pid):
-            thread = int(path.split("/")[4])
-            with contextlib.suppress(OSError), open(path) as f:
-                found[role, thread == pid, thread] = int(
-                    f.read().split()[0]) / 1e9
-    return found
 
 
 def call(world, function, wrap=list, **arguments):
@@ -73,7 +57,7 @@ def with_acached(world, system, case, data):
         "--option", "s3.ca-file=" + world.server.authority.file)
     os.listdir(system.top)
     settle(world, system, data.bytes)
-    cpu, threads = sum(system.cpu().values()), thread_seconds(system)
+    cpu, threads = sum(system.cpu().values()), system.thread_seconds()
     if case == SAVE:
         job = call(world, "save", top=system.top, names=[system.mark],
                    size=data.size)
@@ -84,13 +68,13 @@ def with_acached(world, system, case, data):
         job = call(world, "stream", tops=[system.top], names=data.names,
                    size=data.size)
     wait_until_idle(world, system)
-    threads = thread_seconds(system) - threads
+    threads = system.thread_seconds() - threads
     return job["seconds"], {
         "CPU us": sum(system.cpu().values()) - cpu + job["cpu"],
         "busiest thread us": max(job["busiest"], *threads.values()),
         "job us": job["cpu"],
-        **{role + " main us": s for (role, is_main, _), s in threads.items()
-           if is_main and role in ("fuse", "worker")}}
+        **{role + " main us": s for (role, name, _), s in threads.items()
+           if name == "main" and role in ("fuse", "worker")}}
 
 
 def measure_case(world, case):

@@ -9,38 +9,17 @@ import os
 import subprocess
 import time
 
-import acached
 import systems
 from measure import in_turns, medians, target
 from report import Figures
 from settle import settle
+from systems import Run
 from world import DataSet, World, remove
 
 TITLE = "A sweep of eight jobs"
 KEYS = ("case", "system")
 JOBS, THREADS = 8, 4
 WAVES = ("first wave", "second wave")
-
-
-class Run(systems.System):
-    """The readers are outside the job, which only sleeps."""
-
-    name = "acached"
-    rival = False
-
-    def serve(self):
-        self.spawn(*self.as_account([
-            self.binary(), "run", "--cache-dir", self.cache, "--ufs",
-            "s3://" + self.bucket, self.mountpoint, "--read-only",
-            *acached.s3_options(self.world.relay.endpoint), "--", "sleep",
-            "1d"]), HOME=self.dir)
-        self.wait_mounted()
-
-    def stop(self):
-        self.processes[0].terminate()
-        self.processes.pop().wait(systems.READY_S)
-
-
 SYSTEMS = (Run, systems.released(Run), systems.JuiceFS, systems.Geesefs)
 
 

@@ -1,4 +1,4 @@
-"""An ordinary account for acached in a published run.
+"""An ordinary account for acached, in a published run and in `gpu`.
 
 A mount namespace of the run lets it use FUSE, and lets root into its
 mountpoints.  The readers stay root, as they read the rivals' mountpoints too.
@@ -21,6 +21,7 @@ cd "$0"
 mknod -m 666 fuse c 10 229
 echo user_allow_other >fuse.conf
 mount --bind fuse /dev/fuse
+[ -e /etc/fuse.conf ] || : >/etc/fuse.conf
 mount --bind fuse.conf /etc/fuse.conf
 umount --lazy "$0"
 """
@@ -31,7 +32,7 @@ class Account:
         self.dir, self.copies = directory, {}
         if ctypes.CDLL(None).unshare(CLONE_NEWNS):
             raise Problem("cannot create a mount namespace for an ordinary "
-                          "account: run --published as root")
+                          "account: run it as root")
         os.umask(0o022)
         subprocess.run(["sh", "-ec", SET_UP, directory], check=True)
 

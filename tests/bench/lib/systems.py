@@ -5,8 +5,10 @@ A System is started with nothing cached, serves the files of one bucket below
 carry a mark, by which their CPU time and memory are found.
 """
 
+import collections
 import concurrent.futures
 import contextlib
+import glob
 import os
 import re
 import shutil
@@ -20,10 +22,10 @@ import uuid
 
 import acached
 import alluxio
-import clients
 import rgw
 from process import die_with_parent
 from s3_model import INSTANT
+from storages import SERVERS
 from world import Problem, remove
 
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -34,6 +36,10 @@ LOCAL = {"AWS_EC2_METADATA_DISABLED": "true",
          "AWS_ENDPOINT_URL": "http://127.0.0.1:1"}
 # For measurements in which every read has to be a miss.
 NO_PRELOAD = ("--option", "acached.preload=false")
+# contrib/install-deps builds these.  Those in $PATH come first.
+BUILT_RIVALS = [SERVERS + "/juicefs", SERVERS + "/geesefs"]
+
+Thread = collections.namedtuple("Thread", "role name id")
 
 
 def cpu_of(pid):
@@ -220,6 +226,23 @@ class System:
     def part_of(self, pid):
         return self.name
 
+    def roles(self):
+        return {pid: self.part_of(pid) for pid in self.pids()}
+
+    def thread_seconds(self, roles=None):
+        """{Thread: seconds}.  A process's first thread has the name "main"."""
+        found = collections.Counter()
+        for pid, role in (self.roles() if roles is None else roles).items():
+            for task in glob.glob("/proc/%d/task/*" % pid):
+                number = int(os.path.basename(task))
+                with contextlib.suppress(OSError), \
+                        open(task + "/comm") as comm, \
+                        open(task + "/schedstat") as f:
+                    name = "main" if number == pid else comm.read().strip()
+                    found[Thread(role, name, number)] = int(
+                        f.read().split()[0]) / 1e9
+        return found
+
     def memory(self):
         """{"rss": …, "pss": …} of all processes."""
         both = [memory_of(p) for p in self.pids()]
@@ -264,7 +287,7 @@ class Crt(System):
     @staticmethod
     def command(argv):
         path = filter(None, (os.environ.get("PYTHONPATH"),
-                             clients.home("awscrt")))
+                             SERVERS + "/awscrt"))
         return ["env", "PYTHONPATH=" + ":".join(path),
                 *map("=".join, LOCAL.items()), *argv]
 
@@ -417,6 +440,32 @@ class AsRoot(Acached):
 
     name = "acached as root"
     as_root = True
+
+
+class Run(System):
+    """`acached run`.  The readers are outside the job, which only sleeps."""
+
+    name = "acached"
+    rival = False
+
+    def serve(self):
+        self.spawn(*self.as_account([
+            self.binary(), "run", "--cache-dir", self.cache, "--ufs",
+            "s3://" + self.bucket, self.mountpoint, *self.read_only,
+            *acached.s3_options(self.world.relay.endpoint), "--", "sleep",
+            "1d"]), HOME=self.dir)
+        self.wait_mounted()
+
+    def stop(self):
+        self.processes[0].terminate()
+        self.processes.pop().wait(READY_S)
+
+    def part_of(self, pid):
+        return acached.Cluster.role_of(pid, acached.argv_of(pid)) or "run"
+
+
+class RunAsRoot(Run):
+    name, as_root = AsRoot.name, True
 
 
 class AsyncClose(Acached):
@@ -585,7 +634,7 @@ class JuiceFS(System):
 
     def prepare(self, data):
         own = self.world.data("juicefs-" + data.bucket, [], lambda d: d.empty())
-        self.names = os.path.join(own.top, "names.db")
+        self.names = self.names_of(own)
         if os.path.exists(self.names):
             return
         subprocess.run(
@@ -597,6 +646,9 @@ class JuiceFS(System):
         if data.names:
             self.world.say("juicefs: importing the data set")
             self.import_files(data)
+
+    def names_of(self, own):
+        return os.path.join(own.top, "names.db")
 
     def import_files(self, data):
         self.serve()
@@ -638,8 +690,7 @@ def available(world, classes):
     """Those wanted that are there; why others are not, in world.skipped."""
     found = []
     for cls in classes:
-        if not world.wants(cls.name) or (
-                issubclass(cls, AsRoot) and not world.account):
+        if not world.wants(cls.name) or (cls.as_root and not world.account):
             continue
         why = cls.missing()
         if why:

@@ -44,7 +44,7 @@ SIZES = {name: {n: of[i] for n, of in {
     "latency_files": (2000, 1000, 40),
     # one big file
     "big_mb": (512, 256, 16), "random_reads": (2000, 2000, 100),
-    # for `datapath`, `network` and `overview`: which rows; none means all
+    # for the benchmarks that have CASES: which rows; none means all
     "rows": ((), (), ()),
     # for `datapath`: a host's memory, a data set
     "memory_mb": (512, 256, 256),
@@ -82,6 +82,10 @@ SIZES = {name: {n: of[i] for n, of in {
     "seeds": (range(2001, 2151), range(2001, 2021), range(1, 4)),
     "drawn_scale": (1, 1, 1 / 16), "against": ((), (), ()),
     "heuristics": (False, False, False), "resume": (False, False, False),
+    # for `gpu`: its data, and the time after which a pass is stopped
+    "gpu_pictures": (40000, 8000, 64), "gpu_samples": (48, 16, 3),
+    "gpu_shard_mb": (2048, 512, 16), "gpu_save_mb": (4096, 1024, 32),
+    "gpu_results": (4000, 1000, 20), "gpu_limit_s": (20, 5, READER_S),
     # deaths of a master that leads
     "deaths": (50, 20, 2),
     # the clusters of `scale`, and the one of `scale_check`
@@ -196,27 +200,41 @@ class ModelPort(Counted):
 
 class Endpoint:
     """The S3 server of s3/main.c.  Requests to `counted` are counted and
-    delayed; requests to `port` are not.  Both also serve HTTPS."""
+    delayed; requests to `port` are not.  Both also serve HTTPS, if openssl is
+    installed."""
 
     def __init__(self, program, control):
-        self.authority = Authority(control + ".ca")
-        pair = self.authority.issue("s3")
-        self.counted = ModelPort(
-            [program, control, pair + "/tls.crt", pair + "/tls.key"], control)
+        argv = [program, control]
+        if shutil.which("openssl"):
+            self.authority = Authority(control + ".ca")
+            pair = self.authority.issue("s3")
+            argv += [pair + "/tls.crt", pair + "/tls.key"]
+        self.counted = ModelPort(argv, control)
         self.port = self.counted.read_port()
         self.endpoint = "http://127.0.0.1:%d" % self.port
 
     def pids(self):
         return [self.counted.process.pid]
 
-    def request(self, method, path, body=None):
+    def send(self, requests):
         connection = http.client.HTTPConnection("127.0.0.1", self.port,
                                                 timeout=READER_S)
         with contextlib.closing(connection):
-            connection.request(method, "/" + path, body)
-            status = connection.getresponse().status
-        if status >= 300:
-            raise Problem("%s %s: status %d" % (method, path, status))
+            for method, path, body, headers in requests:
+                connection.request(method, "/" + path, body, headers)
+                reply = connection.getresponse()
+                reply.read()
+                if reply.status >= 300:
+                    raise Problem("%s %s: status %d" % (method, path,
+                                                        reply.status))
+
+    def request(self, method, path, body=None):
+        self.send([(method, path, body, {})])
+
+    def copy(self, pairs):
+        """A copy shares the memory of its source."""
+        self.send(("PUT", to, None, {"x-amz-copy-source": "/" + source})
+                  for source, to in pairs)
 
 
 class DataSet:
@@ -322,6 +340,7 @@ class World:
         self.rounds = rounds
         self.wanted = wanted  # names of systems; none means all
         self.skipped = {}
+        self.note = None  # a sentence on the machine, from the benchmark
 
     def use_model(self, model):
         self.model = model
