@@ -123,6 +123,11 @@ def in_parallel(function, items):
         list(pool.map(function, items))
 
 
+def extrapolated(seconds, start_s, done):
+    """The time of a complete pass, of which the share `done` was measured."""
+    return start_s + (seconds - start_s) / done
+
+
 class Task:
     """create() makes `data`, and run() yields the rows of one system."""
 
@@ -177,20 +182,24 @@ class Task:
             got = action()
         amount, seconds = got.pop("amount"), got.pop("seconds")
         waited = round(100 * got.pop("waited"))
-        unit, rate = ("files/s", amount / seconds) if files else \
-            ("GB/s", amount / seconds / 1e9)
+        whole = files or self.data_bytes()
+        rate = whole / extrapolated(seconds, got.get("start s", 0),
+                                    amount / whole)
+        unit, rate = ("files/s", rate) if files else ("GB/s", rate / 1e9)
         row = {"case": case, "system": system.name, "per s": rate,
                "unit": unit, "seconds": seconds, "shortest s": seconds,
-               "done %": round(100 * amount / (files or self.data_bytes())),
+               "done %": round(100 * amount / whole),
                "waited %": waited, **got, **meter.columns(),
-               "uid": system.uid()}
-        self.world.say(json.dumps(row))  # in case the node's time runs out
+               "RSS MB": system.memory()["rss"] // MIB, "uid": system.uid()}
+        # The node's time may run out before the results are written.
+        self.world.say(json.dumps({**row, "timeline": meter.timeline()}))
         return {**row, "shown": Figures({unit: rate, "% waited": waited})}
 
     def read(self, system, case, job, files=None, **arguments):
+        """acached preloads, so its first seconds do not show its rate."""
+        limit_s = self.sizes.gpu_limit_s * (1 if system.rival else 3)
         return self.measure(system, case, lambda: self.jobs.call(
-            job, top=system.top, limit_s=self.sizes.gpu_limit_s, **arguments),
-            files)
+            job, top=system.top, limit_s=limit_s, **arguments), files)
 
     def data_bytes(self):
         return self.data.bytes

@@ -23,12 +23,13 @@ class LoadMeter:
         self.world, self.system = world, system
         self.readings = []  # (time, {thread, S3 or DISK: busy seconds})
         self.in_flight = []
+        self.requests = []  # at each reading
         self.ended = threading.Event()
         self.watcher = threading.Thread(target=self.watch)
 
     def __enter__(self):
         self.roles = self.system.roles()
-        self.before = self.totals()
+        self.before = self.system.cpu()
         self.read()
         self.watcher.start()
         return self
@@ -37,18 +38,16 @@ class LoadMeter:
         self.ended.set()
         self.watcher.join()
         self.read()
-        self.used = self.totals() - self.before
-
-    def totals(self):
-        found = collections.Counter(self.system.cpu())
-        found[S3] = sum(n for n, _ in self.world.relay.counts().values())
-        return found
+        self.used = collections.Counter(self.system.cpu())
+        self.used.subtract(self.before)
 
     def read(self):
         busy = self.system.thread_seconds(self.roles)
         busy[S3] = cpu_of(self.world.relay.process.pid)
         busy[DISK] = disk_stat(self.world.scratch, BUSY_MS) / 1000
         self.readings.append((time.monotonic(), busy))
+        self.requests.append(sum(n for n, _ in
+                                 self.world.relay.counts().values()))
 
     def watch(self):
         while not self.ended.wait(TICK_S):
@@ -73,6 +72,10 @@ class LoadMeter:
         thread = max(threads, key=self.percent)
         return "%s (%s) %d/%d" % (role, thread.name, *self.percent(thread))
 
+    def timeline(self):
+        """The requests to S3 in each second."""
+        return [b - a for a, b in zip(self.requests, self.requests[1:])]
+
     def columns(self):
         roles = [role for role, seconds in self.used.most_common()
                  if role in self.roles.values() and seconds >= LEAST_CPU_S]
@@ -80,5 +83,5 @@ class LoadMeter:
                 "busiest thread %": list(map(self.busiest, roles)),
                 "disk %": self.percent(DISK)[0],
                 "S3 %": self.percent(S3)[0], "S3 peak %": self.percent(S3)[1],
-                "requests": self.used[S3],
+                "requests": self.requests[-1] - self.requests[0],
                 "most in flight": max(self.in_flight, default=0)}

@@ -11,6 +11,7 @@ Without a GPU the jobs run on the CPU, with one layer and small crops.
 
 import concurrent.futures
 import http.client
+import io
 import itertools
 import json
 import os
@@ -132,7 +133,7 @@ def collate(samples):
 def epoch(top, limit_s, shuffle, use, **how):
     began, files, busy = now(), 0, 0
     data = Pictures(top, **how)
-    data.deadline = began + limit_s
+    data.deadline = now() + limit_s
     batches = iter(DataLoader(data, BATCH, shuffle, collate_fn=collate,
                               num_workers=WORKERS, pin_memory=GPU))
     started = now()
@@ -271,11 +272,14 @@ def save(path, mib):
 
 
 def results(top, limit_s, files, threads):
-    """Writes one embedding for each sample."""
+    """Writes one embedding for each sample.  Given a path, numpy.save() would
+    let only one thread wait for its file at a time."""
     def one(i):
-        row = rows[i].cpu().numpy()
+        content = io.BytesIO()
+        numpy.save(content, rows[i].cpu().numpy())
         began = now()
-        numpy.save("%s/%06d.npy" % (top, i), row)
+        with open("%s/%06d.npy" % (top, i), "wb") as f:
+            f.write(content.getbuffer())
         return 1, now() - began
 
     rows = torch.randn(files, RESULT_FLOATS, device=DEVICE)
