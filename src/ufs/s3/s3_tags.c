@@ -87,11 +87,11 @@ static void on_tags_written(struct http_step *s, int code)
 	if (rejected && !x->s3->warned_of_tags) {
 		x->s3->warned_of_tags = true;
 		log_job_outcome("changed objects lose their tags",
-			       "object tags cannot be kept",
-			       "error=\"%s://%s/%s%s: %s; allow "
-			       "s3:PutObjectTagging\"",
-			       c->scheme, c->bucket, c->prefix, x->target,
-			       s3_step_of(s)->call.refused);
+				"object tags cannot be kept",
+				"error=\"%s://%s/%s%s: %s; allow "
+				"s3:PutObjectTagging\"",
+				c->scheme, c->bucket, c->prefix, x->target,
+				s3_step_of(s)->call.refused);
 	}
 	if (rejected || code == -ENOENT) {
 		w->err = (struct err){ 0 };
