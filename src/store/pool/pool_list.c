@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -63,11 +64,12 @@ static void pool_list_alias(struct pool_list *list, int pool,
 {
 	struct pool_key target;
 	char sums[POOL_PATH];
+	struct stat st;
 
 	if (!pool_resolve(pool, key, &target))
 		return;
 	pool_key_path(target, POOL_SUMS, sums);
-	if (faccessat(pool, sums, F_OK, 0) == 0)
+	if (fstatat(pool, sums, &st, 0) == 0)
 		pool_list_large(list, pool, sums, key);
 	else
 		pool_list_add(list, pool_tag(key, 0), 1);
