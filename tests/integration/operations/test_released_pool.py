@@ -45,7 +45,9 @@ def test_a_released_pool_serves_a_new_job(cluster, rgw, release, how):
         same = task.communicate(timeout=120)[0] == b"".join(
             (*want.values(), partly))
         assert task.returncode == 0 and same
-        assert not proxy.log("get")
+        # The open checks the partly cached file by fetching its first page.
+        assert [e[1:3] for e in proxy.log("get")] == [
+            ["/%s/%s" % (released_run.BUCKET, kept.PARTLY), "bytes=0-131071"]]
 
 
 @pytest.mark.root
