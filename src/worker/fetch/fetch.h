@@ -87,7 +87,7 @@ struct fetch {
 	bool background; /* A load job started the fetch. */
 	/* An automatic preload did, as `background` work, or a guess. */
 	bool preload;
-	bool listed;          /* A client's prefetch list did. */
+	bool listed;          /* A prefetch list or an expected range did. */
 	_Atomic bool awaited; /* A program has waited for it. */
 
 	struct pool_key key; /* set if the range may enter the pool */

@@ -54,7 +54,7 @@ struct fetch_options {
 	/* For an automatic preload if `background` is set, and otherwise for a
 	 * guess of read-ahead (fetch_is_guess()). */
 	bool preload;
-	bool listed; /* For a client's prefetch list. */
+	bool listed; /* For a client's prefetch list, or an expected range. */
 	/* The bytes, if the caller already has them.  This needs `exact`, and a
 	 * range that starts at a page.  They must stay valid until the fetch
 	 * wakes its waiters. */

@@ -59,6 +59,7 @@ static bool has_paused(const struct file *f)
 static struct fetch *sweep_next(struct sweep *s)
 {
 	struct file *f = s->file;
+	const struct fetch_options o = { .listed = f->sweep.is_guess };
 	struct fetch *fetch, *started = NULL;
 	uint64_t end, n;
 
@@ -70,9 +71,8 @@ static struct fetch *sweep_next(struct sweep *s)
 		if (!n) {
 			fetch = fetch_find(f, s->at);
 			if (!fetch)
-				fetch = started = fetch_start(
-					f, s->at, end,
-					&(struct fetch_options){ 0 });
+				fetch = started =
+					fetch_start(f, s->at, end, &o);
 			n = fetch->end - s->at;
 		}
 		s->at = (s->at + n) % f->length;

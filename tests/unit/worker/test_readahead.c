@@ -450,6 +450,20 @@ static void expected_bytes_are_fetched_once_and_in_parallel(void **)
 	assert_int_equal(numbers()->bytes, 192 * MIB + 5);
 }
 
+/* Such a range may be stored before the guess that has the file's start. */
+static void expected_bytes_count_as_fetched_ahead(void **)
+{
+	struct store_file_state st;
+
+	put_file(1, 20 * MIB);
+	expect_at(0, 1, 4 * MIB, 16 * MIB);
+	assert_int_equal(store_file_state(f.nodes[0].store, 1, &st), 0);
+	assert_true(st.ahead);
+	open_file(1);
+	assert_int_equal(store_file_state(f.nodes[0].store, 1, &st), 0);
+	assert_false(st.ahead);
+}
+
 static void expected_bytes_evict_nothing_in_use(void **)
 {
 	f.evictor = "lru";
@@ -828,6 +842,7 @@ TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(only_one_abandoned_stream_is_trusted),
 	  TEST_WITH(a_sweep_does_not_run_far_beyond_its_reader),
 	  TEST_WITH(expected_bytes_are_fetched_once_and_in_parallel),
+	  TEST_WITH(expected_bytes_count_as_fetched_ahead),
 	  TEST_WITH(expected_bytes_evict_nothing_in_use),
 	  TEST_WITH(a_failure_ends_the_expected_fetches),
 	  TEST_WITH(expected_bytes_wait_for_the_window_and_expire),
