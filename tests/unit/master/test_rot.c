@@ -22,7 +22,9 @@
 #define LAST      70 /* mounts that are in the log only */
 #define SECTOR    512
 /* Makes batches of 520 bytes: each begins 8 bytes later in its sector. */
-#define PADDING 404
+#define PADDING 400
+/* The names of those mounts have one length, however many came before. */
+#define FIRST_PADDED 1000000
 
 /* A journal that was killed, and what its tree was worth. */
 static struct fixture {
@@ -64,7 +66,7 @@ static void write_and_die(int tell)
 	struct journal_numbers n = { 0 };
 	struct namespace_totals t;
 	struct shared tree;
-	uint64_t i, last;
+	uint64_t i;
 
 	start_or_die(8000);
 	for (i = 1; i <= MOUNTS || n.checkpoints < 2; i++) {
@@ -74,7 +76,7 @@ static void write_and_die(int tell)
 	}
 	disk_journal_stop(&f.j);
 	start_or_die(0); /* from here on all is in the log */
-	for (last = i + LAST; i < last; i++)
+	for (i = FIRST_PADDED; i < FIRST_PADDED + LAST; i++)
 		if (disk_journal_mount_one(&f.j, i, PADDING))
 			_exit(1);
 	namespace_totals(journal_namespace(f.j.journal), &t);
