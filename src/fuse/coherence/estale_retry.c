@@ -2,6 +2,7 @@
 #include "fuse/coherence/estale_retry.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 
@@ -15,6 +16,7 @@ struct retry {
 	uint64_t writes;     /* the ino that it opens for writing, or 0 */
 	uint64_t writes_until_ms;
 	bool has_missed; /* a name since then, which ends a path's lookups */
+	char *missing;   /* That name, until it is found after all; or NULL. */
 };
 
 /* Thread 0 stands for many concurrent threads, so its last lookup is not
@@ -58,6 +60,7 @@ static void retry_free(struct retries *t, struct retry *r)
 	map_remove(&t->by_thread, (uint64_t)r->thread);
 	list_remove(&r->link);
 	free(r->target);
+	free(r->missing);
 	free(r);
 }
 
@@ -191,11 +194,22 @@ void retry_end(struct retries *t, pid_t thread)
 		retry_free(t, r);
 }
 
+void retry_note_name(struct retries *t, pid_t thread, const char *name,
+		     bool exists)
+{
+	struct retry *r = retry_find(t, thread);
+
+	if (!r || (exists && (!r->missing || strcmp(r->missing, name) != 0)))
+		return;
+	free(r->missing);
+	r->missing = exists ? NULL : mem_str(name);
+}
+
 bool retry_end_if_missed(struct retries *t, pid_t thread)
 {
 	const struct retry *r = retry_find(t, thread);
 
-	if (!thread || !r || !r->has_missed)
+	if (!thread || !r || !r->has_missed || !r->missing)
 		return false;
 	retry_end(t, thread);
 	return true;

@@ -64,9 +64,13 @@ const char *retry_link_target(struct retries *t, pid_t thread, uint64_t node);
 bool retry_has_found(struct retries *t, uint64_t node);
 /* The thread's call has succeeded. */
 void retry_end(struct retries *t, pid_t thread);
-/* For a thread that opens an existing file.  If it has missed a name since its
- * refusal, the refused call has ended with ENOENT, and this one may be refused
- * again.  Returns whether that is so. */
+/* Call for each lookup, before retry_end_if_missed(). */
+void retry_note_name(struct retries *t, pid_t thread, const char *name,
+		     bool exists);
+/* For a thread that opens an existing file.  If it has missed another name
+ * since its refusal, the refused call has ended with ENOENT, and this one may
+ * be refused again.  Returns whether that is so.  The same name proves nothing:
+ * if a cached name is gone, the kernel looks it up again in the same call. */
 bool retry_end_if_missed(struct retries *t, pid_t thread);
 
 /* Records that the refused thread will retry to open the file `ino` for

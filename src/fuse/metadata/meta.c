@@ -65,6 +65,8 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 
 	if (k->attr.id && lookup_refuse(req, parent, name, &k->attr))
 		return;
+	retry_note_name(&meta->coherence->retries, fuse_req_ctx(req)->pid, name,
+			k->attr.id != 0);
 	if (k->attr.id && intent == INTENT_WRITING &&
 	    !retry_end_if_missed(&meta->coherence->retries,
 				 fuse_req_ctx(req)->pid))
