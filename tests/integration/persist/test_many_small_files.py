@@ -170,13 +170,15 @@ def test_a_user_who_removes_directories_keeps_to_the_limit(cluster, s3, path):
 
 @pytest.mark.parametrize("script", [write("out/e"), "mv out/d out/e"])
 def test_a_read_finds_no_long_queue_in_a_small_server(s3, run, script):
-    """The server works on eight requests at a time, in order."""
+    """The server works on eight requests at a time, in order.  The window
+    grows with the latency of the first ones, so they must take much longer
+    than a stall of a busy machine."""
     ends = collections.deque([0.0] * 8)
     busy, ahead = threading.Event(), []
 
     def work(q):
         with s3.lock:
-            end = max(ends.popleft(), time.monotonic()) + 0.1
+            end = max(ends.popleft(), time.monotonic()) + 0.4
             ends.append(end)
             if q.operation == "get":
                 ahead.append(s3.now_serving)
