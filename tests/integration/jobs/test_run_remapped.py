@@ -83,7 +83,7 @@ def test_tasks_in_separate_containers_get_advice(site, box):
         {run}""")
     said = site.sh(f"""for r in 0 1; do
         {box} sh task $r || echo "status $?" & done; wait""")
-    assert said.count("status 125") == 1, said
+    assert said.splitlines().count("status 125") == 1, said
     assert "acached run ... -- apptainer exec" in said
     assert (site.home / "own/file").read_text() == "saved\n"
     assert not os.listdir(site.home / "data")
