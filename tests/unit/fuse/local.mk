@@ -23,6 +23,10 @@ check_PROGRAMS += %D%/test_erased_writes
 check_PROGRAMS += %D%/test_errors
 %C%_test_errors_LDADD = $(TESTFUSE_LIBS)
 
+check_PROGRAMS += %D%/test_estale_retry
+%C%_test_estale_retry_LDADD = $(TESTFUSE_LIBS)
+%C%_test_estale_retry_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+
 check_PROGRAMS += %D%/test_oversize
 %C%_test_oversize_LDADD = $(TESTFUSE_LIBS)
 %C%_test_oversize_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(MSGPACK_CFLAGS)
