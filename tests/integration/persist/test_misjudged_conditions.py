@@ -199,7 +199,7 @@ def test_a_job_on_ceph_stores_its_changes_and_finds_conflicts(
     # Files that wait for each other would be staged, as multipart uploads.
     status, messages = job.run(
         "ls out >&2; echo 1 >out/old; sync_; echo 1 >>out/log; sync_\n"
-        "echo 1 >out/deleted; sync_\n"
+        f"echo 1 >out/deleted; sync_; {program} fs ls -f out >&2\n"
         "echo 1 >out/contested; echo 1 >out/new; theirs",
         lambda: [put(key, b"theirs") for key in ("contested", "new")])
 
