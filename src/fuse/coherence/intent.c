@@ -84,6 +84,18 @@ static enum intent intent_of_call(const struct syscall_info *call)
 #endif
 	case SYS_renameat2:
 		return INTENT_RENAMING;
+#ifdef SYS_mkdir
+	case SYS_mkdir:
+	case SYS_mknod:
+	case SYS_symlink:
+	case SYS_link:
+#endif
+	case SYS_mkdirat:
+	case SYS_mknodat:
+	case SYS_symlinkat:
+	case SYS_linkat:
+	case SYS_bind:
+		return INTENT_ADDING_NAME;
 	case SYS_execve:
 		return INTENT_READING;
 	default:

@@ -10,6 +10,8 @@
  * - The kernel retries a stat after ESTALE from GETATTR, but not an fstat.
  * - A last attempt to open a file for writing needs a node without passthrough,
  *   and a rename needs one without a dentry (view/moved_dirs.h, moved_files.h).
+ * - The kernel retries a rename after ESTALE from the LOOKUP of its new name,
+ *   but not a mkdir or a link.
  */
 #pragma once
 
@@ -31,6 +33,8 @@ enum intent {
 	INTENT_WRITING,
 	/* The thread is blocked in rename. */
 	INTENT_RENAMING,
+	/* The thread is blocked in mkdir, mknod, symlink, link or bind. */
+	INTENT_ADDING_NAME,
 	/* Only from intent_of_getattr(): fstat on a descriptor of the file. */
 	INTENT_FSTAT,
 	/* Only from intent_of_missing(). */

@@ -38,15 +38,39 @@ static enum intent retry_intent(fuse_req_t req, const struct attr *a)
 		       : INTENT_OTHER;
 }
 
-/* Has the kernel repeat a call that may be a rename, and may have found the
- * same node under its former name (moved_files.h). */
+/* Whether a rename may have found the node of `a` under its former name. */
+static bool needs_retry(const struct fs_view *view, fuse_ino_t parent,
+			const char *name, const struct attr *a)
+{
+	return moved_dirs_has_other_name(view, parent, name, a) ||
+	       moved_files_needs_retry(view, view_id(view, parent), name, a);
+}
+
+/* As retry_intent(), but also finds the calls that lookup_refuse() must spare.
+ */
+static enum intent lookup_intent(fuse_req_t req, fuse_ino_t parent,
+				 const char *name, const struct attr *a)
+{
+	const pid_t thread = fuse_req_ctx(req)->pid;
+
+	if (thread && needs_retry(view_of(req), parent, name, a)) {
+		const enum intent intent = intent_of(thread);
+
+		if (intent == INTENT_ADDING_NAME || intent == INTENT_RUNNING)
+			return intent;
+	}
+	return retry_intent(req, a);
+}
+
+/* Has the kernel repeat a call that may be a rename (moved_files.h).  It would
+ * not repeat a call that adds a name. */
 static bool lookup_refuse(fuse_req_t req, fuse_ino_t parent, const char *name,
-			  const struct attr *a)
+			  const struct attr *a, enum intent intent)
 {
 	struct fs_view *view = view_of(req);
 
-	if (!(moved_dirs_has_other_name(view, parent, name, a) ||
-	      moved_files_needs_retry(view, view_id(view, parent), name, a)) ||
+	if (intent == INTENT_ADDING_NAME ||
+	    !needs_retry(view, parent, name, a) ||
 	    !retry_refuse_lookup(&coherence_of(req)->retries,
 				 fuse_req_ctx(req)->pid))
 		return false;
@@ -63,7 +87,7 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 	struct fuse_entry_param e = { 0 };
 	struct fs_metadata *meta = meta_of(req);
 
-	if (k->attr.id && lookup_refuse(req, parent, name, &k->attr))
+	if (k->attr.id && lookup_refuse(req, parent, name, &k->attr, intent))
 		return;
 	retry_note_name(&meta->coherence->retries, fuse_req_ctx(req)->pid, name,
 			k->attr.id != 0);
@@ -199,8 +223,9 @@ static void lookup_answer(struct request *r, const void *reply)
 	const struct lookup_reply *p = reply;
 	const uint64_t parent = request_id(r);
 	const bool moved = needs_stand_in(r->view, r->node, r->text, &p->attr);
-	const enum intent intent = moved ? intent_of(fuse_req_ctx(r->req)->pid)
-					 : retry_intent(r->req, &p->attr);
+	const enum intent intent =
+		moved ? intent_of(fuse_req_ctx(r->req)->pid)
+		      : lookup_intent(r->req, r->node, r->text, &p->attr);
 	struct known_name k;
 
 	if (p->unchecked) {
@@ -222,7 +247,9 @@ static void lookup_answer(struct request *r, const void *reply)
 		lookup_count_missing(r);
 	k = name_cache_put_lookup(r->view, parent, r->text, p);
 	reply_lookup(r->req, r->node, r->text, &k,
-		     moved ? retry_intent(r->req, &p->attr) : intent);
+		     moved && intent != INTENT_ADDING_NAME
+			     ? retry_intent(r->req, &p->attr)
+			     : intent);
 	if (!shared_names_answered(&r->call))
 		name_prefetch_note_lookup(r->view->name_prefetch, parent, p);
 }
@@ -260,7 +287,7 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	const struct known_name *k = name_cache_lookup(
 		view_of(req), view_id(view_of(req), parent), name, &room);
 	const enum intent intent =
-		k ? retry_intent(req, &k->attr) : INTENT_OTHER;
+		k ? lookup_intent(req, parent, name, &k->attr) : INTENT_OTHER;
 
 	coherence_of(req)->root_is_new = false;
 	if (control_lookup(meta_of(req)->control, req, parent, name))

@@ -18,7 +18,8 @@
  *
  * In all remaining cases, the first lookup of the new name gets ESTALE, unless
  * that could reach the program.  The kernel then looks up all names of the call
- * again, and a rename misses its source.
+ * again, and a rename misses its source.  It does not retry mkdir, link and the
+ * like, so those get ESTALE if /proc does not show them (coherence/intent.h).
  *
  * The records end with the process.  Use it on the event loop's thread.
  */

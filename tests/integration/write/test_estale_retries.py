@@ -1,16 +1,19 @@
 """The kernel's retry after ESTALE loses no write and skips no permission check,
 also for callers whose process IDs the mountpoint cannot see."""
 
+import concurrent.futures
 import contextlib
 import itertools
 import os
+import socket
 import subprocess
 import tempfile
 
 import acached
+import kernels
 import library
 import pytest
-from fileio import get, put
+from fileio import errno_of, get, put
 from races import OwnPidNamespace, content, race, save
 
 TEAM = 4100
@@ -133,6 +136,52 @@ def test_a_rename_onto_a_hard_link_does_nothing(dirs):
     os.rename(b + "/one", b + "/three")
     assert os.path.samefile(b + "/one", b + "/three")
     assert sorted(os.listdir(a)) == ["one", "three"]
+
+
+def bind(path):
+    with socket.socket(socket.AF_UNIX) as s:
+        s.bind(path)
+
+
+def errno_in_new_thread(call, *args):
+    """A thread that has just had ESTALE would not get it again."""
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        return pool.submit(errno_of, call, *args).result()
+
+
+needs_proc = pytest.mark.skipif(not kernels.has("PROC_SYSCALL"),
+                                reason="needs /proc/PID/syscall")
+CREATE = {
+    "link": lambda path: os.link(os.path.dirname(path) + "/source", path),
+    "symlink": lambda path: os.symlink("target", path),
+    "mkdir": os.mkdir,
+    "mkfifo": os.mkfifo,
+    "bind": bind,
+    "open": lambda path: os.open(path, os.O_CREAT | os.O_EXCL)}
+
+
+@needs_proc
+@pytest.mark.parametrize("call", CREATE)
+@pytest.mark.parametrize("kind", ["link", "symlink", "mkdir", "mkfifo"])
+def test_a_name_is_taken_after_another_host_renames_onto_it(dirs, kind, call):
+    """Of these calls, the kernel retries only open if the lookup of the new
+    name gets ESTALE."""
+    a, b = dirs["a"], dirs["visible"]
+    put(b + "/source", b"data")
+    CREATE[kind](b + "/old")
+    os.rename(a + "/old", a + "/new")
+    assert errno_in_new_thread(CREATE[call], b + "/new") == (
+        "EADDRINUSE" if call == "bind" else "EEXIST")
+
+
+@needs_proc
+def test_a_link_onto_another_name_of_the_file_finds_it_taken(dirs):
+    a, b = dirs["a"], dirs["visible"]
+    put(b + "/one", b"data")
+    os.link(b + "/one", b + "/two")
+    os.link(a + "/one", a + "/three")
+    os.unlink(a + "/two")
+    assert errno_in_new_thread(os.link, b + "/one", b + "/three") == "EEXIST"
 
 
 @pytest.mark.parametrize("caller", ["visible", "hidden"])
