@@ -638,6 +638,8 @@ static void source_fail(struct request *r, int code)
 		rename_fail(r, code);
 }
 
+/* Only a valid cached name will do: another host may have moved a file that is
+ * being written here onto that name. */
 static void source_ask(struct request *r)
 {
 	const uint64_t dir =
@@ -645,7 +647,7 @@ static void source_ask(struct request *r)
 	const size_t len = strlen(r->text);
 	struct known_name room;
 	const struct known_name *k =
-		names_get(&r->view->names, dir, r->text, len, &room);
+		name_cache_lookup(r->view, dir, r->text, &room);
 
 	if (!write_handles_exist(r->modules->writes) &&
 	    !deferred_has_any(r->modules->writes))

@@ -157,6 +157,16 @@ def test_a_rename_commits_data_that_is_not_closed_yet(two, opened):
     assert get(two.b("f")) == b"new"
 
 
+def test_a_rename_commits_a_file_that_another_host_has_renamed(two, opened):
+    """The writer's host last saw another file under the name "f"."""
+    put(two.a("f"), b"other")
+    put(two.a("tmp"), b"old")
+    os.write(opened(two.a("tmp"), os.O_WRONLY), b"new")
+    os.rename(two.b("tmp"), two.b("f"))
+    os.rename(two.a("f"), two.a("published"))
+    assert get(two.b("published")) == b"new"
+
+
 def test_an_unlinked_file_can_still_be_read_and_written(two, opened):
     data = noise(3 * MIB)
     fd = os.open(two.a("f"), os.O_RDWR | os.O_CREAT)
