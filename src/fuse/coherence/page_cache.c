@@ -393,6 +393,9 @@ void pages_adopt(struct coherence *coherence, struct node *n,
 
 	nodes_adopt(&coherence->view->nodes, n, a);
 	nodes_save(&coherence->view->nodes, n);
+	if (a->length && open_files_count(&coherence->view->open, n->s.id).all)
+		client_opened(coherence->env->client,
+			      &(struct client_file){ a->id, a->length }, 1);
 	pages_moved(coherence, n, old_size, extends ? old_size : 0);
 }
 

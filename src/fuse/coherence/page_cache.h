@@ -47,7 +47,9 @@ void pages_take_over(struct coherence *coherence);
  * open invalidates a node that is not open now. */
 void pages_moved(struct coherence *coherence, struct node *n, uint64_t old_size,
 		 uint64_t kept);
-/* nodes_adopt() and pages_moved(), for a node without uncommitted edits. */
+/* nodes_adopt() and pages_moved(), for a node without uncommitted edits.  If
+ * the node is open, its new version is reported to the workers, as by an open.
+ * Otherwise the next commit could destroy that version in the storage. */
 void pages_adopt(struct coherence *coherence, struct node *n,
 		 const struct attr *a);
 /* Calls `done` when no stale page is left.  A truncation must not wait for

@@ -370,3 +370,21 @@ def test_a_name_from_another_host_appears_in_a_fully_cached_directory(two):
     os.rename(two.b("mine0"), two.b("moved"))
     assert not os.path.exists(two.a("mine0"))
     assert len(os.listdir(two.a())) == 6
+
+
+@pytest.mark.parametrize("moved_by", ["append", "lock"])
+def test_a_descriptor_keeps_the_version_that_it_has_moved_to(two, opened,
+                                                             moved_by):
+    """With `through`, that version is only in the storage when the next commit
+    replaces it."""
+    two.cluster.fs("setWriteType", two.path(), "through")
+    put(two.a("f"), b"first")
+    fd = opened(two.b("f"), os.O_RDONLY)
+    if moved_by == "append":
+        put(two.a("f"), b" second", "ab")
+        wait_for("the append", lambda: os.fstat(fd).st_size == 12)
+    else:
+        put(two.a("f"), b"first second")
+        fcntl.flock(fd, fcntl.LOCK_SH)
+    put(two.a("f"), b"third")
+    assert os.pread(fd, 100, 0) == b"first second"
