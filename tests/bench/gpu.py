@@ -48,6 +48,7 @@ CASES = {"pictures": (FIRST, TRAINING, LOADERS, INFERENCE),
          "model": (MODEL,),
          "writing": (SAVE, *WRITERS)}
 ORDER = [case for cases in CASES.values() for case in cases]
+CACHED = (TRAINING, LOADERS, SAMPLES)
 
 LOCAL, RIVAL, PLAIN = "a local folder", "the best rival", "a plain client"
 # case: acached's least rate ÷ that of others
@@ -176,7 +177,9 @@ class Task:
     def measure(self, system, case, action, files=None):
         """The row of action(), which starts with an empty page cache.
         Its amount counts bytes, unless a complete pass has `files`."""
-        self.world.drop_page_cache([system.top, *system.stores()])
+        # Dropping the pages of a file opens it, which may fetch it.
+        filled = [system.top] if case in CACHED else []
+        self.world.drop_page_cache([*filled, *system.stores()])
         settle(self.world, system, self.data_bytes())
         with LoadMeter(self.world, system) as meter:
             got = action()
