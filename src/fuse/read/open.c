@@ -426,6 +426,9 @@ void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	const uint64_t id = view_id(view_of(req), ino);
 
+	/* A program that only opens files waits for them as a reader does. */
+	if (version_check_fetches_all(reads_of(req), id, fi->flags))
+		across_note_read(reads_of(req)->across, id, 1);
 	deferred_open_release(reads_of(req), id);
 	prefetch_released(reads_of(req)->prefetch, id);
 	passthrough_release(&reads_of(req)->passthrough, ino, fi->fh);

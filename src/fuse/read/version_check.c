@@ -2,10 +2,12 @@
 #include "fuse/read/version_check.h"
 
 #include <errno.h>
+#include <fcntl.h>
 
 #include "core/policy/access_pattern.h"
 #include "fuse/read/kernel_window.h"
 #include "fuse/read/reads.h"
+#include "wire/file_cached.h"
 #include "wire/version_check.h"
 
 enum {
@@ -52,6 +54,14 @@ bool version_check_is_due(struct fs_reads *reads, uint64_t id)
 {
 	return check_applies(reads, id) &&
 	       check_age_ms(reads, id) >= check_slot(reads, id)->valid_ms;
+}
+
+bool version_check_fetches_all(const struct fs_reads *reads, uint64_t id,
+			       int flags)
+{
+	return !(flags & (O_DIRECT | FILE_OPEN_UNCHECKED)) &&
+	       check_applies(reads, id) &&
+	       view_length(reads->view, id) <= ACCESS_UNIT;
 }
 
 bool version_check_doubts(const struct fs_reads *reads, uint64_t id)

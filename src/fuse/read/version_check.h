@@ -61,6 +61,9 @@ struct version_check {
 
 /* Whether an open of the version needs a check unless it is cached. */
 bool version_check_is_due(struct fs_reads *reads, uint64_t id);
+/* Whether the check of an open with these flags fetches all of the version. */
+bool version_check_fetches_all(const struct fs_reads *reads, uint64_t id,
+			       int flags);
 /* Whether another open is finding out if the bytes that were fetched ahead are
  * still the file's. */
 bool version_check_doubts(const struct fs_reads *reads, uint64_t id);

@@ -45,7 +45,7 @@ class Tree:
         for name in names:
             with open(self.fuse.at("s3", name), "rb", buffering=0) as f:
                 data = f.read(size)
-            assert data and self.contents[name].startswith(data)
+            assert (data or not size) and self.contents[name].startswith(data)
 
     def gets(self):
         self.cluster.wait_idle()
@@ -131,22 +131,25 @@ def test_guesses_keep_to_the_limit_on_background_requests(tree):
     tree.proxy.release()
 
 
-def test_headers_of_small_files_are_fetched_early_and_once(tree):
+@pytest.mark.parametrize("size", [4096, 0])
+def test_headers_of_small_files_are_fetched_early_and_once(tree, size):
+    """`wc -c` reads nothing, but its open fetches the file."""
     names = tree.put(hashed()[:60], 300_000)
     tree.start()
-    tree.follow(names, size=4096)
+    tree.follow(names, size=size)
     assert tree.gets() == collections.Counter(names)
 
 
-def test_headers_of_large_files_among_small_ones_stay_cheap(tree):
+@pytest.mark.parametrize("size", [4096, 0])
+def test_headers_of_large_files_among_small_ones_stay_cheap(tree, size):
     names = hashed()[:40]
     large = tree.put(names[2::10], 5 << 20)
     small = tree.put([n for n in names if n not in large], 1 << 20)
     tree.start()
-    tree.read(names[:20], 4096)
+    tree.read(names[:20], size)
     tree.wait_fetched(small)
     assert not tree.gets().keys() & set(large[2:])
-    tree.read(names[20:], 4096)
+    tree.read(names[20:], size)
     assert tree.gets() == collections.Counter(names)
 
 
