@@ -27,7 +27,8 @@
 
 #define COPY_GUARANTEES                                                     \
 	"A copy appears under its name only when it is complete. Symbolic " \
-	"links are copied as links."
+	"links are copied as links unless you give -L, and the command "    \
+	"warns of those that dangle at the destination."
 
 #define RUNS_AS_JOB                                                           \
 	"The master runs this as a background job, and the workers transfer " \
@@ -151,6 +152,9 @@ static const struct cli_flag copy_flags[] = {
 	  "copy directories recursively; copyFromLocal and copyToLocal "
 	  "always do" },
 	{ 'r', NULL, NULL, "same as -R" },
+	{ 'L', "dereference", NULL,
+	  "copy the targets of symbolic links instead of the links; in the "
+	  "namespace, only relative links can be followed" },
 	{ 'f', "force", NULL, "overwrite existing files" },
 	{ 'p', "preserve", NULL,
 	  "preserve owner, group, mode and modification time" },

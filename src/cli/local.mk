@@ -72,6 +72,7 @@ libcli_a_SOURCES += %D%/collect/tarball.c %D%/collect/tarball.h
 libcli_a_SOURCES += %D%/copy/cluster.c
 libcli_a_SOURCES += %D%/copy/copy.c %D%/copy/copy.h
 libcli_a_SOURCES += %D%/copy/file.c %D%/copy/side.h
+libcli_a_SOURCES += %D%/copy/links.c
 libcli_a_SOURCES += %D%/copy/local.c
 libcli_a_SOURCES += %D%/doctor/api.c
 libcli_a_SOURCES += %D%/doctor/cluster.c

@@ -10,10 +10,13 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/mem.h"
+#include "base/path.h"
 #include "cli/copy/side.h"
 #include "cli/list.h"
 #include "wire/acl_flags.h"
@@ -64,32 +67,123 @@ static int cluster_stat_to_write(struct cli *cli, const char *path,
 	return rv ? copy_set_error(&cli->err, rv, path, why.msg) : 0;
 }
 
+/* The walk of the source, or of a directory to which a link in it leads. */
 struct source_walk {
 	struct copy *copy;
 	struct copy_root *root;
+	const char *dir;  /* its path without links */
+	const char *name; /* its path through root->from.path */
+
+	/* The walk that has found that link, and the link's path without links.
+	 */
+	const struct source_walk *outer;
+	const char *link;
+
+	struct {
+		char **at;
+		size_t n, capacity;
+	} links; /* to be followed once the listing has ended */
 };
+
+/* Converts a path below w->dir to one below w->name.  The caller frees it. */
+static char *walk_name_of(const struct source_walk *w, const char *path)
+{
+	return mem_printf("%.*s%s", (int)path_trimmed(w->name, strlen(w->name)),
+			  w->name, path + path_trimmed(w->dir, strlen(w->dir)));
+}
 
 static int on_walked(void *arg, const struct dirent *e, const char *path)
 {
-	const struct source_walk *w = arg;
+	struct source_walk *w = arg;
 	struct copy_item item;
 
+	if (w->copy->follow && S_ISLNK(e->attr.mode)) {
+		ARRAY_PUSH(&w->links, mem_str(path));
+		return 0;
+	}
+
+	char *name = walk_name_of(w, path);
+
 	describe(&item, e);
-	copy_found(w->copy, w->root, path, &item);
+	copy_found(w->copy, w->root, name, &item);
+	free(name);
 	return 0;
+}
+
+/* Whether `w` would meet one of the links that have led to it again. */
+static bool walk_is_endless(const struct source_walk *w)
+{
+	for (const struct source_walk *at = w; at->link; at = at->outer)
+		if (copy_is_within(at->link, w->dir))
+			return true;
+	return false;
+}
+
+static int walk_source(struct source_walk *w);
+
+/* Adds the target of `link` under the link's name.  Returns like list_walk().
+ */
+static int walk_link(const struct source_walk *outer, const char *link)
+{
+	struct cli *cli = outer->copy->cli;
+	char *name = walk_name_of(outer, link), *target;
+	struct copy_item item = { 0 };
+	int rv = copy_follow_links(
+		cli, link, (size_t)(strrchr(link, '/') - link), &target);
+	struct source_walk w = { .copy = outer->copy,
+				 .root = outer->root,
+				 .dir = target,
+				 .name = name,
+				 .outer = outer,
+				 .link = link };
+
+	if (!rv)
+		rv = cluster_stat(cli, target, &item);
+	if (!rv && walk_is_endless(&w))
+		rv = copy_set_error(&cli->err, -ELOOP, name, NULL);
+	if (!rv)
+		copy_found(w.copy, w.root, name, &item);
+	else
+		free(item.target);
+	if (!rv && S_ISDIR(item.mode))
+		rv = walk_source(&w);
+	if (rv == -EXDEV) {
+		cli_failed(cli);
+		rv = CLI_PARTLY;
+	} else if (rv < 0) {
+		rv = list_leave_out(cli, link, rv);
+	}
+	free(target);
+	free(name);
+	return rv;
+}
+
+static int walk_source(struct source_walk *w)
+{
+	struct list_walk listing = {
+		.cli = w->copy->cli,
+		.recursive = true,
+		.visit = on_walked,
+		.arg = w,
+	};
+	int rv = list_walk(&listing, w->dir);
+
+	for (size_t i = 0; i < w->links.n; i++) {
+		const int code = rv < 0 ? rv : walk_link(w, w->links.at[i]);
+
+		rv = code ? code : rv;
+		free(w->links.at[i]);
+	}
+	free(w->links.at);
+	return rv;
 }
 
 static int cluster_walk(struct copy *c, struct copy_root *root)
 {
-	struct source_walk walking = { c, root };
-	struct list_walk w = {
-		.cli = c->cli,
-		.recursive = true,
-		.visit = on_walked,
-		.arg = &walking,
-	};
-
-	return list_walk(&w, root->from.path);
+	return walk_source(&(struct source_walk){ .copy = c,
+						  .root = root,
+						  .dir = root->source,
+						  .name = root->from.path });
 }
 
 static struct client_operation create_like(const struct copy *c,

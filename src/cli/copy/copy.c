@@ -64,7 +64,7 @@ char *copy_temporary(const char *path)
 	return temp_name_for_copy(path, number);
 }
 
-static bool is_within(const char *path, const char *dir)
+bool copy_is_within(const char *path, const char *dir)
 {
 	const size_t len = path_trimmed(dir, strlen(dir));
 
@@ -77,7 +77,7 @@ int copy_refuse_itself(struct cli *cli, const char *from, const char *to)
 		return err_set(&cli->err, -EINVAL,
 			       "%s is both the source and the destination",
 			       from);
-	if (is_within(to, from))
+	if (copy_is_within(to, from))
 		return err_set(&cli->err, -EINVAL,
 			       "cannot copy or move %s into itself, to %s",
 			       from, to);
@@ -182,23 +182,32 @@ int copy_add(struct copy *c, const struct copy_place *from,
 {
 	struct copy_item top = { 0 };
 	struct copy_root *root;
-	int rv = from->side->stat(c->cli, from->path, &top);
+	char *source;
+	int rv = 0;
 
+	if (c->follow && from->side == &copy_cluster)
+		rv = copy_follow_links(c->cli, from->path, 0, &source);
+	else
+		source = mem_str(from->path);
+	if (!rv)
+		rv = from->side->stat(c->cli, source, &top);
 	if (!rv && S_ISDIR(top.mode) && !c->recursive)
 		rv = err_set(&c->cli->err, -EISDIR,
 			     "%s is a directory; use -R to copy it",
 			     from->path);
 	if (!rv && from->side == to->side)
-		rv = copy_refuse_itself(c->cli, from->path, to->path);
+		rv = copy_refuse_itself(c->cli, source, to->path);
 	if (!rv)
 		rv = stat_destination(c->cli, to);
 	if (rv < 0) {
 		free(top.target);
+		free(source);
 		return rv;
 	}
 	root = mem_alloc(sizeof(*root));
 	root->from = (struct copy_place){ from->side, mem_str(from->path) };
 	root->to = (struct copy_place){ to->side, mem_str(to->path) };
+	root->source = source;
 	root->merges = rv;
 	c->roots = mem_resize(c->roots, c->n_roots + 1,
 			      sizeof(struct copy_root *));
@@ -222,6 +231,7 @@ void copy_close(struct copy *c)
 	for (i = 0; i < c->n_roots; i++) {
 		free(c->roots[i]->from.path);
 		free(c->roots[i]->to.path);
+		free(c->roots[i]->source);
 		free(c->roots[i]);
 	}
 	free(c->items);
@@ -284,7 +294,7 @@ static void skip_below(struct copy *c, const struct copy_item *dir)
 	struct copy_item *i = &c->items[dir - c->items];
 
 	for (; i < c->items + c->n_items && i->root == dir->root; i++)
-		if (is_within(i->below, dir->below))
+		if (copy_is_within(i->below, dir->below))
 			i->state = COPY_SKIPPED;
 }
 
@@ -352,7 +362,8 @@ static void limit_parallel(struct copy *c)
 
 		if (from->side == &copy_cluster)
 			c->parallel = (unsigned)request_limits_at(
-				&limits, c->cli, from->path, c->parallel);
+				&limits, c->cli, c->roots[i]->source,
+				c->parallel);
 	}
 	request_limits_close(&limits);
 }

@@ -28,6 +28,7 @@ struct copy_place {
 /* One source argument with its destination and its result. */
 struct copy_root {
 	struct copy_place from, to;
+	char *source;    /* from.path, after any links that the copy follows */
 	bool merges;     /* `to` existed before the copy */
 	bool incomplete; /* some of it was not copied */
 	bool through;    /* the write type requires waiting until persisted */
@@ -50,6 +51,7 @@ struct copy_item {
 struct copy {
 	struct cli *cli; /* must be connected */
 	bool recursive;
+	bool follow;   /* copy the targets of symbolic links */
 	bool replace;  /* overwrite existing files and links */
 	bool preserve; /* owner, mode, time; in the namespace also xattrs */
 	enum write_type type;
@@ -96,6 +98,8 @@ int copy_add(struct copy *c, const struct copy_place *from,
  * SIGTERM or SIGHUP it removes its temporary files and then raises the signal
  * again, which terminates the process. */
 void copy_run(struct copy *c);
+/* After copy_run(), warns of the links that it has made and that dangle. */
+void copy_warn_of_links(struct copy *c);
 void copy_close(struct copy *c);
 
 /* Return the source and the destination path of an item.  The caller frees

@@ -1,8 +1,8 @@
 /*
  * Reads and writes files on this host for the file copier (side.h).
  *
- * File I/O runs on a thread pool.  A symbolic link is followed only if it was
- * given as an argument; links below a directory are copied as links.
+ * File I/O runs on a thread pool.  A symbolic link that is an argument is
+ * always followed; links below a directory are followed only with copy->follow.
  */
 
 #include <errno.h>
@@ -74,6 +74,8 @@ static int take_entry(struct copy *c, struct copy_root *root, const FTSENT *e)
 		return -e->fts_errno;
 	if (e->fts_info == FTS_DC)
 		return -ELOOP;
+	if (e->fts_info == FTS_SLNONE) /* fts does not say why */
+		return access(e->fts_path, F_OK) < 0 ? -errno : -ENOENT;
 	if (e->fts_info == FTS_DP || e->fts_level == FTS_ROOTLEVEL)
 		return 0;
 	describe(e->fts_path, e->fts_statp, &item);
@@ -93,8 +95,8 @@ static int local_walk(struct copy *c, struct copy_root *root)
 	char *top[] = { mem_printf("%.*s/",
 				   (int)path_trimmed(path, strlen(path)), path),
 			NULL };
-	FTS *walk =
-		fts_open(top, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
+	const int links = c->follow ? FTS_LOGICAL : FTS_PHYSICAL;
+	FTS *walk = fts_open(top, links | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
 	int rv = walk ? 0 : failed(c->cli, -errno, path), code;
 	const FTSENT *e;
 
@@ -227,11 +229,12 @@ static void stage(struct copy_file *f, task_work_fn work)
 static ssize_t open_work(struct task *t)
 {
 	struct copy_file *f = file_of(t);
+	const bool may_be_link = f->copy->follow || !*f->item->below;
 	struct stat st;
 	char byte;
 
 	f->from_fd = open(f->from, O_RDONLY | O_NONBLOCK | O_CLOEXEC |
-					   (*f->item->below ? O_NOFOLLOW : 0));
+					   (may_be_link ? 0 : O_NOFOLLOW));
 	if (f->from_fd < 0 || fstat(f->from_fd, &st) < 0)
 		return -errno;
 	if (!S_ISREG(st.st_mode))

@@ -68,7 +68,8 @@ struct copy_side {
 	int (*stat)(struct cli *cli, const char *path, struct copy_item *out);
 	/* Gets the mode of a destination.  If NULL, `stat` is used instead. */
 	int (*stat_to_write)(struct cli *cli, const char *path, uint32_t *mode);
-	/* Calls copy_found() for every entry below the root's directory. */
+	/* Calls copy_found() for every entry below the root's directory.  With
+	 * c->follow, an entry that is a link is described by its target. */
 	int (*walk)(struct copy *c, struct copy_root *root);
 	/* Creates a directory or a symbolic link.  Returns 1 if the directory
 	 * already exists. */
@@ -104,6 +105,13 @@ struct copy_side {
  * `target`. */
 void copy_found(struct copy *c, struct copy_root *root, const char *path,
 		const struct copy_item *item);
+/* Resolves the symbolic links in `path`, which is in the namespace.  Its first
+ * `known` bytes name a directory that needs no resolving.  On failure cli->err
+ * has the message.  The caller frees *out in either case. */
+int copy_follow_links(struct cli *cli, const char *path, size_t known,
+		      char **out);
+/* Whether `path` is `dir`, or is below it. */
+bool copy_is_within(const char *path, const char *dir);
 /* Returns a unique temporary name in the directory of `path`.  The caller frees
  * it. */
 char *copy_temporary(const char *path);

@@ -52,6 +52,7 @@ static int take_options(struct cli *cli, struct copy *c)
 				  "--thread %s: expected a number from 1 to %d",
 				  threads, COPY_PARALLEL_MAX);
 	c->parallel = (unsigned)n;
+	c->follow = cli_flag(cli, 'L');
 	c->replace = cli_flag(cli, 'f');
 	c->preserve = cli_flag(cli, 'p');
 	return cli_write_type(cli, &c->type);
@@ -148,6 +149,7 @@ static int copy_places(struct copy *c, int argc, char **argv,
 		}
 	}
 	copy_run(c);
+	copy_warn_of_links(c);
 	for (i = 0; i < c->n_roots; i++) {
 		all &= !c->roots[i]->incomplete;
 		any |= !c->roots[i]->incomplete || c->roots[i]->files;

@@ -185,6 +185,75 @@ def test_a_tree_is_copied_in_between_mounts_and_out_again(site):
     assert os.stat(site.here + "/plain/holes").st_blocks * 512 < 2 * MIB
 
 
+def make_model(top):
+    """Makes a folder like Hugging Face's cache.  Returns its snapshot, and what
+    a copy of that with -L has."""
+    blob = put(top + "/blobs/0", b"weights")
+    put(top + "/shared/vocabulary", b"weights")
+    put(top + "/snapshots/1/own", b"weights")
+    os.symlink("../blobs/0", top + "/shared/again")
+    os.symlink("snapshots/1", top + "/main")
+    for name, target in (("model", "../../blobs/0"), ("inner", "./own"),
+                         ("words", "../../shared/"),
+                         ("through", "words/../blobs/0")):
+        os.symlink(target, top + "/snapshots/1/" + name)
+    return top + "/snapshots/1", {"words": "directory"} | dict.fromkeys(
+        ("own", "model", "inner", "through", "words/vocabulary", "words/again"),
+        digest(blob))
+
+
+def test_links_are_followed_on_request(site):
+    snapshot, want = make_model(site.here + "/m")
+    # These links stay within the copy.
+    assert site.fs("copyFromLocal", site.here + "/m", "/a").stderr == ""
+    for words in (("copyFromLocal", "-L", snapshot, "/b/1"),
+                  ("cp", "-RL", "file://" + snapshot, "/b/2"),
+                  ("cp", "-RL", "/a/m/snapshots/1", "/b/3"),
+                  ("cp", "-R", "--dereference", "/a/m/main", "/b/4"),
+                  ("cp", "-L", "/a/m/main/through", "/b/file"),
+                  ("copyToLocal", "-L", "/a/m/main/.", site.here + "/5")):
+        assert site.fs(*words).stderr == "", words
+    site.fs("persist", "/b")
+    for copy in [site.b + "/" + n for n in "1234"] + [site.here + "/5"]:
+        assert content(copy) == want, copy
+    assert site.cat("/b/file") == b"weights"
+    site.refused("into itself", "cp", "-RL", "/a/m/main", "/a/m/snapshots/1/x")
+
+
+def test_links_that_dangle_get_a_warning(site):
+    snapshot, _ = make_model(site.here + "/m")
+    site.fs("copyFromLocal", site.here + "/m", "/a")
+    for words in (("copyFromLocal", snapshot, "/b/1"),
+                  ("cp", "-R", "/a/m/snapshots/1", "/b/2"),
+                  ("copyToLocal", "/a/m/snapshots/1", site.here + "/3")):
+        p = site.fs(*words)
+        assert len(messages(p.stderr)) == 1, p.stderr
+        assert "warning: the symbolic link %s/" % words[-1] in p.stderr
+        assert "one of 3 such links" in p.stderr and " -L" in p.stderr
+    # Here the destination has the targets.
+    assert site.fs("copyFromLocal", snapshot, "/a/m/snapshots/2").stderr == ""
+    os.symlink(site.here + "/m/blobs/0", site.here + "/m/shared/absolute")
+    assert "blobs/0 leaves the namespace" in site.fs(
+        "copyFromLocal", site.here + "/m", "/b").stderr
+
+
+def test_links_that_cannot_be_followed_fail_alone(site):
+    site.file("t/d/f")
+    bad = {"gone": "nowhere", "self": "self", "d/up": "..", "below": "d/f/x"}
+    for name, target in bad.items():
+        os.symlink(target, site.here + "/t/" + name)
+    os.symlink(site.file("outside"), site.here + "/t/absolute")
+    site.fs("copyFromLocal", site.here + "/t", "/a")
+    for source, to, failing in (("file://" + site.here + "/t", "/b/1", [*bad]),
+                                ("/a/t", "/b/2", [*bad, "absolute"])):
+        p = site.fs("cp", "-RL", source, to, check=False)
+        assert p.returncode == 3, p
+        assert len(messages(p.stderr)) == len(failing), p.stderr
+        assert all("/t/%s: " % name in p.stderr for name in failing), p.stderr
+        assert site.names(to) == [to + "/" + name for name in (
+            "absolute", "d", "d/f") if name not in failing]
+
+
 def test_copy_errors_are_reported_in_one_message(site):
     f, g = site.file("d/f", b"old"), site.file("g", b"new")
     site.fs("copyFromLocal", site.here + "/d", "/a/d")
