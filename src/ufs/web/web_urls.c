@@ -77,11 +77,22 @@ static void name_by_url(struct url_reader *r)
 	text_add(&r->path, r->url_path.at);
 }
 
+/* Whether `rest`, which follows a quoted word, is a number or is quoted too. */
+static bool is_column(const char *rest)
+{
+	const char *word = rest + strspn(rest, BLANKS);
+
+	return word != rest &&
+	       (!word[strspn(word, "0123456789" BLANKS)] ||
+		(word[0] == '"' && word[strlen(word) - 1] == '"'));
+}
+
 /*
  * Returns the PATH in `rest`, the trimmed text after the URL, or "".  A PATH
  * may contain any character, as in "take #1.wav".  So a comment needs a blank
  * after its sign, and follows only the URL or a PATH in double quotes.  Sets
- * *is_doubtful if a part of the PATH may be meant as a comment.
+ * *is_doubtful if a part of the PATH may be meant as a comment.  Returns NULL
+ * if there is a third column.
  */
 static const char *find_path(char *rest, bool *is_doubtful)
 {
@@ -93,6 +104,8 @@ static const char *find_path(char *rest, bool *is_doubtful)
 	}
 	if (rest[0] && strchr("#;", rest[0]) && strchr(BLANKS, rest[1]))
 		return "";
+	if (strchr(rest, '\t') || (quote && is_column(quote + 1)))
+		return NULL;
 	for (const char *at = rest; (at = strpbrk(at, "#;")); at++)
 		*is_doubtful |= at == rest || strchr(BLANKS, at[-1]);
 	return rest;
@@ -115,6 +128,9 @@ static const char *take_line(struct url_reader *r, struct web_names *names,
 		       "PATH, with %20 for a space in the URL";
 	if (rest)
 		path = find_path(textfile_trim(rest), &is_doubtful);
+	if (!path)
+		return "has a third column; keep only URL and PATH, or put a "
+		       "PATH that contains a tab in double quotes";
 	if (is_doubtful && !r->doubtful_line)
 		r->doubtful_line = number;
 	if (strncmp(path, "./", 2) == 0)

@@ -153,6 +153,9 @@ static void comments_are_told_from_paths(void **)
 		{ "u a#b;c", "a#b;c" },
 		{ "u 'n' roll", "'n' roll" },
 		{ "u ./a", "a" },
+		{ "u\t\ta 1\t", "a 1" },
+		{ "u\t\"a\tb\"\t# c\td", "a\tb" },
+		{ "u \"Heroes\" 2.jpg", "\"Heroes\" 2.jpg" },
 		{ "\"u\"\t\"a.b # c\" # d", "a.b # c" },
 		{ "; a\r\xc2\xa0u\xc2\xa0\r", "u" },
 	};
@@ -165,7 +168,20 @@ static void comments_are_told_from_paths(void **)
 	}
 }
 
-TEST_MAIN(TEST(comments_are_told_from_paths),
+static void a_third_column_is_refused(void **)
+{
+	static const char *const lists[] = {
+		"a\tb\nu\tcat.jpg\t1",          "a\nu cat 1.jpg\t1\tx",
+		"a\n\"u\"\t\"cat.jpg\"\t\"1\"", "a\nu \"cat.jpg\" 17",
+		"a\nu \"cat.jpg\" \"a cat\"",   "a\nu\tcat.jpg\t# a cat",
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+		assert_refused(urls_read, lists[i],
+			       "line 2 has a third column");
+}
+
+TEST_MAIN(TEST(comments_are_told_from_paths), TEST(a_third_column_is_refused),
 	  TEST(only_links_into_the_directory_count), TEST(nginx_json_has_sizes),
 	  TEST(propfind_responses_are_parsed),
 	  TEST(urls_are_named_without_their_secrets))
