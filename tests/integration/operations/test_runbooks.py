@@ -81,6 +81,17 @@ def three_masters(site):
             "follower", "follower", "leader"], 30)
 
 
+def a_worker_that_knows_only_node3(site):
+    three_masters(site)
+    shutil.copy(site.node1.path("/etc/acached/cluster.key"),
+                site.on("node5").path("/etc/acached"))
+    with open(site.on("node5").path("/etc/acached/acached.conf"), "w") as f:
+        f.write("cluster.key-file: /etc/acached/cluster.key\n"
+                "master.addresses: node3:7000\n"
+                "worker.listen: node5:7001\nworker.dirs: /disk1=40M\n")
+    site.on("node5").run("--role=worker", "--background")
+
+
 def a_master_that_died(site):
     three_masters(site)
     site.on("node3").kill_tree()
@@ -203,6 +214,7 @@ GIVEN = {
     "Protect a data set from other jobs": a_served_bucket,
     "Set pins, TTLs, replicas and quotas": a_served_bucket,
     "Free cache space": a_served_bucket,
+    "See how much space is used": a_cached_bucket,
     "Discard the whole cache": a_served_bucket,
     "Copy data into the namespace": a_served_bucket,
     "The storage does not accept writes": a_bucket_that_takes_nothing,
@@ -217,6 +229,7 @@ GIVEN = {
     "Grow from one master to three": a_served_bucket,
     "Grow from three masters to five": three_masters,
     "Remove a master": three_masters,
+    "Replace the host of a master": a_worker_that_knows_only_node3,
     "A master is down": a_master_that_died,
     "Masters have new IP addresses": three_masters_that_have_moved,
     "Replace the disk of a master": three_masters,
@@ -242,6 +255,10 @@ def test_runbook(site, title):
     site.run(title)
     if title == "Restart after a crash or a power cut":
         wait_cached(site)
+    if title == "Replace the host of a master":
+        site.on("node5").run("stop")
+        site.on("node5").run("--role=worker", "--background")
+        wait_reported(site, "worker 2: live")
     if title not in ("Stop a node", "Remove a dead mountpoint") and \
             not title.startswith("Start "):
         site.read()
