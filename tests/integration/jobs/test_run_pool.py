@@ -293,3 +293,11 @@ def test_the_last_release_shares_the_pool(node):
     assert node.sh(storage(""), epoch("data/sets/a") + "cat data/sets/f",
                    program=[old]) == "new"
     assert node.s3.fetched() == KIB + 2 * MIB + 3
+
+
+def test_a_load_fills_the_cache_for_later_jobs(node):
+    size = data_set(node.s3)
+    node.sh(storage(), f"{node.program} fs load ./data")
+    assert node.s3.fetched() >= size
+    node.sh(storage(), epoch())
+    assert node.s3.fetched() == 0
