@@ -78,7 +78,6 @@ dist_referencedoc_DATA += %D%/reference/posix.md
 dist_referencedoc_DATA += %D%/reference/prefetching.md
 dist_referencedoc_DATA += %D%/reference/restarts.md
 dist_referencedoc_DATA += %D%/reference/risks.md
-dist_referencedoc_DATA += %D%/reference/races.md
 dist_referencedoc_DATA += %D%/reference/s3-gateway.md
 dist_referencedoc_DATA += %D%/reference/services.md
 dist_referencedoc_DATA += %D%/reference/troubleshooting.md

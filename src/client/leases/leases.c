@@ -18,6 +18,11 @@
  * Since a removal waits for that TTL, names that are likely to go soon get no
  * TTL: new entries of other clients, such as lock files, and files in a
  * directory in which others have just removed or replaced one.
+ *
+ * Known races: a removed or renamed name can still resolve for one TTL if, in
+ * the middle of its lookup, the fuse process freezes or the calling program
+ * pauses for over 100 ms.  A machine that resumes from suspension can show old
+ * names for 5 s.
  */
 
 #include "client/leases/leases.h"

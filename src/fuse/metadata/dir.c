@@ -9,6 +9,9 @@
  * The kernel keeps a listing for as long as its lease holds, but attributes for
  * a TTL only.  So a program that is seen to look at each entry gets a new
  * listing after that time, which brings them at a fraction of a lookup's cost.
+ *
+ * Known race: while the mountpoint is cut off from the master, a program that
+ * rewinds an open directory can get old names.
  */
 
 #include <errno.h>

@@ -2,8 +2,9 @@
  * Implements pager.h.
  *
  * A thread that waits for its own mountpoint would keep a killed fuse process
- * from exiting, so each batch gets a process, as in session/invalidate.h.  That
- * does not wait for the bytes, so it does not keep the mountpoint busy.
+ * from exiting, so each batch gets a process, as in session/invalidate.h.  The
+ * process exits as soon as it has requested the reads, so it does not keep the
+ * mountpoint busy while the data is fetched.
  */
 #include "fuse/read/pager.h"
 

@@ -4,6 +4,9 @@
  * A follower queues these calls and sends one full page in each loop iteration,
  * so that a thousand of them delay neither its part in the journal nor the TLS
  * handshakes of further clients.
+ *
+ * Known race: a program that sends this call directly to a follower can list a
+ * directory for a second after it has lost the right to.
  */
 #include "master/serve/serve_page.h"
 

@@ -11,6 +11,9 @@
  * An object is removed or replaced as a link only after it has been read, since
  * it may be an ordinary file, or a link that the caller must not destroy. Every
  * step is safe to repeat.
+ *
+ * Known race: another program's NAME.rclonelink causes no conflict if our file
+ * hides it, or if the rename of a directory replaces it.
  */
 
 #include <stdlib.h>

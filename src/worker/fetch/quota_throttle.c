@@ -1,5 +1,5 @@
-/* Implements quota_throttle.h: the rate limit for data sets over their quota.
- */
+/* Implements quota_throttle.h.  A *scan* is the reading of a data set that has
+ * used up its quota, as in the key `worker.scan-rate`. */
 
 #include "worker/fetch/fetcher.h"
 

@@ -11,6 +11,10 @@
  * An implied condition (wire/persist.h) must not disturb a job that has the
  * storage to itself.  It is adjusted if nothing would be lost, and waived if
  * the storage does not show whether the file is our own.
+ *
+ * Known races: a file gets a conflict name needlessly if a response of an
+ * object store is lost.  So does a file that is replaced with If-Match before
+ * its conditional rename is persisted, if that rename conflicts.
  */
 
 #include <errno.h>

@@ -7,6 +7,10 @@
  * retry can tell the leader whether the target has the known bytes.  With an
  * explicit condition, every copy gets the first tag, which then proves nothing
  * about the source.  A renamed file is recognized by its version or its time.
+ *
+ * Known race: on file:// and HDFS, another program's file with the expected
+ * length and modification time is mistaken for ours.  That needs a write or
+ * rename whose result is unknown, as after a crash of the worker.
  */
 
 #include <stdlib.h>

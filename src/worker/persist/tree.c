@@ -27,6 +27,9 @@
  *
  * A file that the storage refuses to copy or delete stays where it is.  The
  * others are processed, and then the operation is refused.
+ *
+ * Known race: a new file at the old name of another file of such a refused move
+ * gets a conflict name needlessly.
  */
 
 #include <errno.h>

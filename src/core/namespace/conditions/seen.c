@@ -5,6 +5,9 @@
  * A file is linked to an expectation only while that says more than its inode.
  * A persisted file without operations has the expected version itself.  A new
  * file expects a free name, unless an operation has yet to free that.
+ *
+ * Known race: a change has no condition if it overtakes a removal from before
+ * format 12.
  */
 
 #include <errno.h>

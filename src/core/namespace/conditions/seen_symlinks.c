@@ -1,4 +1,11 @@
-/* Implements seen_symlinks.h. */
+/*
+ * Implements seen_symlinks.h.
+ *
+ * Known races: a change can destroy another program's symbolic link if an
+ * earlier upload to that name has an unknown result.  The removal of a tree can
+ * destroy another program's object at the name of our link, if that link had a
+ * pending change.
+ */
 
 #include "core/namespace/conditions/seen_symlinks.h"
 
