@@ -494,13 +494,18 @@ const struct cli_command cli_admin_commands[] = {
 	  "It cannot be undone.",
 	  NULL, token_flags, 0, 2, cmd_token },
 	{ "admin", "top", "[FOLDER]",
-	  "monitor reads, cache hits and the busiest files",
+	  "monitor reads, uploads, cache hits and the busiest files",
 	  "Shows read rates by source (local cache, another worker or the "
 	  "storage), the percentage of opens that found the file fully cached, "
 	  "requests to S3, and the files that were opened most often in the "
 	  "last minute. For each mount, it shows the hits, misses, bytes "
 	  "fetched, waits for the storage and cached bytes of the whole "
 	  "cluster.\n"
+	  "The bytes read, fetched and written, and the unpersisted bytes, "
+	  "cover "
+	  "the whole cluster and every kind of storage. acached-json(7) "
+	  "defines "
+	  "them, and the failed requests.\n"
 	  "On a terminal the screen is refreshed until you press q. Otherwise "
 	  "the command prints one line per update. With --json it prints one "
 	  "object per update, with counts for the interval instead of rates.\n"

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/amount.h"
 #include "cli/own_mounts.h"
 #include "cli/progress.h"
 #include "cli/text.h"
@@ -31,6 +32,26 @@ struct cli_persist_wait {
 	bool needs_progress;
 };
 
+/* Counts down as the storage accepts parts.  On a slow link, the bytes in
+ * flight grow meanwhile. */
+static void print_progress(struct cli_persist_wait *w,
+			   const struct persist_reply *r)
+{
+	char left[32], size[32], in_flight[64] = "", moved[64] = "";
+
+	text_size(left, sizeof(left), excess(r->bytes, r->accepted));
+	text_size(size, sizeof(size), r->in_flight);
+	if (r->in_flight)
+		snprintf(in_flight, sizeof(in_flight), " (%s in flight)", size);
+	if (r->moved)
+		snprintf(moved, sizeof(moved),
+			 ", %" PRIu64 " files moved so far", r->moved);
+	progress_print(&w->progress,
+		       "%" PRIu64 " %s and %s%s to be persisted%s: %s",
+		       r->entries, r->entries == 1 ? "entry" : "entries", left,
+		       in_flight, moved, TEXT_PATH(w->path));
+}
+
 /* Shows progress.  An error is reported only if its code differs from that of
  * the previous one. */
 static int on_persist(void *arg, const void *reply)
@@ -41,7 +62,7 @@ static int on_persist(void *arg, const void *reply)
 			 : r->stalled.len ? -ETIME
 					  : 0;
 	const uint64_t sum = r->entries + r->bytes + r->moved;
-	char bytes[32], moved[64] = "";
+	char bytes[32];
 
 	w->done = r->done;
 	w->uploading = r->uploading;
@@ -66,11 +87,7 @@ static int on_persist(void *arg, const void *reply)
 	text_size(bytes, sizeof(bytes), r->bytes);
 	snprintf(w->left, sizeof(w->left), "%" PRIu64 " %s and %s", r->entries,
 		 r->entries == 1 ? "entry" : "entries", bytes);
-	if (r->moved)
-		snprintf(moved, sizeof(moved),
-			 ", %" PRIu64 " files moved so far", r->moved);
-	progress_print(&w->progress, "%s to be persisted%s: %s", w->left, moved,
-		       TEXT_PATH(w->path));
+	print_progress(w, r);
 	return 0;
 }
 

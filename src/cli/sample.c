@@ -59,7 +59,7 @@ int sample_take(struct sample *s)
 	rv = processes_find(s->cli, NULL, &s->processes);
 	if (rv)
 		return rv;
-	s->readers = s->servers = (struct sample_numbers){ { 0 } };
+	s->all = s->readers = s->servers = (struct sample_numbers){ { 0 } };
 	s->n_workers = s->n_mountpoints = s->silent = 0;
 	for (i = 0; i < s->processes.n; i++) {
 		p = &s->processes.at[i];
@@ -70,10 +70,14 @@ int sample_take(struct sample *s)
 			s->silent += !reads;
 			continue;
 		}
+		if (reads) /* The workers count these bytes. */
+			now.at[SERVED_OTHERS] = 0;
 		s->n_workers += p->kind == PROCESS_WORKER;
 		s->n_mountpoints += p->kind == PROCESS_FUSE;
 		add(reads ? &s->readers : &s->servers, before_of(s, p->name),
 		    &now);
 	}
+	for (i = 0; i < SAMPLE_NUMBERS; i++)
+		s->all.at[i] = s->servers.at[i] + s->readers.at[i];
 	return 0;
 }

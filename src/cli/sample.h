@@ -21,6 +21,8 @@ struct sample {
 	/* Since the last time: of the mountpoints and faces here, and of
 	 * masters and workers. */
 	struct sample_numbers readers, servers;
+	/* Both together.  A job's S3 gateway has traffic with the storage. */
+	struct sample_numbers all;
 	unsigned n_workers, n_mountpoints; /* that answered */
 	unsigned silent;                   /* that did not */
 };

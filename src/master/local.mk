@@ -305,4 +305,5 @@ libmaster_a_SOURCES += %D%/workers/replicator.c %D%/workers/replicator.h
 libmaster_a_SOURCES += %D%/workers/report_pacer.c %D%/workers/report_pacer.h
 libmaster_a_SOURCES += %D%/workers/reports.c %D%/workers/reports.h
 libmaster_a_SOURCES += %D%/workers/slot_set.c %D%/workers/slot_set.h
+libmaster_a_SOURCES += %D%/workers/upload_progress.c %D%/workers/upload_progress.h
 libmaster_a_SOURCES += %D%/workers/workers.c %D%/workers/workers.h

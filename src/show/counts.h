@@ -17,8 +17,7 @@ enum sample_number {
 	OPENS_LOCAL,
 	OPENS_REMOTE,
 	OPENS_MISS,
-	UFS_OK,
-	UFS_4XX,
+	UFS_FAILED,
 	UFS_5XX,
 	UFS_ERROR,
 	UFS_BYTES,
@@ -32,10 +31,16 @@ enum sample_number {
 	UFS_DELETE,
 	OPENS_TOLD,
 	EVICTIONS,
+	SERVED_MOUNTPOINTS,
+	SERVED_OTHERS,
+	FETCHED_BYTES,
+	UPLOADED_BYTES,
 	CACHE_CAPACITY,
 	CACHE_USED,
 	CACHE_PINNED,
 	LEADER_WAITS,
+	UNPERSISTED_FILES,
+	UNPERSISTED_BYTES,
 	SAMPLE_NUMBERS,
 	SAMPLE_COUNTERS = CACHE_CAPACITY
 };
@@ -53,9 +58,14 @@ void counts_read(struct sample_numbers *to, const struct metrics_reply *m);
 void counts_add(struct sample_numbers *to, const struct sample_numbers *before,
 		const struct sample_numbers *now);
 
+/* Includes opens served from a grant.  Clients report those to the worker as a
+ * count, after a short delay. */
 uint64_t counts_opens(const struct sample_numbers *n);
-uint64_t counts_ufs_errors(const struct sample_numbers *n);
+uint64_t counts_served(const struct sample_numbers *n);
+/* The requests that were sent, as in the storage's own log. */
 uint64_t counts_ufs_requests(const struct sample_numbers *n);
+/* Returns {"read_bytes", "fetched_bytes", "written_bytes"}. */
+json_t *counts_bytes_json(const struct sample_numbers *n);
 /* Returns {"reads": ..., "bytes": ...}.  Both arguments are values of enum
  * sample_number. */
 json_t *counts_source_json(const struct sample_numbers *n, int reads,

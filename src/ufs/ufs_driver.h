@@ -6,6 +6,7 @@
 
 #include <errno.h>
 
+#include "runtime/report/metrics.h"
 #include "ufs/ufs_write.h"
 
 /* Begins an operation, and clears the results of any earlier use of `w`. */
@@ -24,6 +25,14 @@ static inline void ufs_write_begin(struct ufs_write *w, ufs_written_fn done,
 static inline bool ufs_write_may_publish(struct ufs_write *w)
 {
 	return !w->may_publish || w->may_publish(w);
+}
+
+/* Counts bytes of a put's file that the storage has accepted. */
+static inline void ufs_write_count(struct ufs_write *w, uint64_t bytes)
+{
+	metric_add(METRIC_uploaded_bytes, bytes);
+	if (w->progress)
+		w->progress->accepted += bytes;
 }
 
 /* Checks w->condition against the version of the target, which is NULL if the

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "runtime/memory/buffer.h"
 #include "runtime/memory/job_memory.h"
+#include "ufs/ufs_driver.h"
 
 #define MIB    (UINT64_C(1) << 20)
 #define MEMORY job_memory_cap(JOB_UPLOAD, 64 * MIB)
@@ -68,6 +69,8 @@ uint64_t ufs_parts_count(const struct ufs_parts *p)
 	return count;
 }
 
+static void part_end(struct ufs_part *part, int code);
+
 static void on_filled(struct task *t)
 {
 	struct ufs_part *part = container_of(t, struct ufs_part, task);
@@ -89,7 +92,7 @@ static void on_filled(struct task *t)
 	/* The part may lie past the end, if it was pulled before the size was
 	 * known. */
 	if (part->code || p->code || part->index >= ufs_parts_count(p))
-		ufs_part_done(part, part->code);
+		part_end(part, part->code);
 	else
 		p->send(part);
 }
@@ -178,6 +181,8 @@ void ufs_parts_start(struct ufs_parts *p)
 		width = MEMORY / p->part_size;
 	if (width > ufs_parts_count(p))
 		width = ufs_parts_count(p);
+	if (!p->copy && p->w->progress) /* A driver may start over. */
+		p->w->progress->accepted = 0;
 	p->next = 0;
 	p->was_open = p->size == UFS_SIZE_OPEN;
 	do {
@@ -201,7 +206,7 @@ static bool is_too_wide(const struct ufs_parts *p)
 	return is_growing(p) && p->busy > 2 && p->busy * len > MEMORY;
 }
 
-void ufs_part_done(struct ufs_part *part, int code)
+static void part_end(struct ufs_part *part, int code)
 {
 	struct ufs_parts *p = part->parts;
 
@@ -224,6 +229,18 @@ void ufs_part_done(struct ufs_part *part, int code)
 		free(part);
 	if (--p->busy == 0)
 		p->ended(p, p->code);
+}
+
+/* The driver may have changed the part's length. */
+void ufs_part_done(struct ufs_part *part, int code)
+{
+	const struct ufs_parts *p = part->parts;
+
+	if (!code && !p->copy)
+		ufs_write_count(p->w,
+				MIN(part_offset(p, part->index + 1), p->size) -
+					part_offset(p, part->index));
+	part_end(part, code);
 }
 
 void ufs_parts_cancel(struct ufs_parts *p)

@@ -94,6 +94,13 @@ static inline bool ufs_acl_is_nfs4(struct ufs_acl acl)
 	return acl.len >= 4 && *(const unsigned char *)acl.ptr == 0;
 }
 
+/* How far a put has come, in bytes. */
+struct ufs_progress {
+	uint64_t accepted; /* by the storage */
+	/* Sent in requests that have no response yet.  Any thread. */
+	_Atomic uint64_t in_flight;
+};
+
 struct ufs_write;
 
 /* Lets the caller of a put decide how many parts are in flight. */
@@ -168,6 +175,7 @@ struct ufs_write {
 	void (*pull)(struct ufs_write *w, struct ufs_pull *pull); /* put */
 	/* Optional, for a put of known size. */
 	const struct ufs_part_gate *gate;
+	struct ufs_progress *progress; /* optional, for a put or stage */
 	/* Optional, for a put of unknown size, whose directory may have been
 	 * renamed meanwhile.  The caller updates `path` and later calls
 	 * `then`. */

@@ -120,6 +120,8 @@ enum persist_op_requirement {
  * - `stalled`: why an operation has made no progress for a long time, although
  *   no attempt has failed.
  * - `uploading`: an attempt is advancing, whatever has failed before.
+ * - `accepted`, `in_flight`: the parts of `bytes` that the storage has accepted
+ *   for unfinished uploads, and that have been sent and await its response.
  *
  * If the storage has refused one of the changes, the call fails once the others
  * are persisted: with the cause's errno for a writer, else with ERR_REFUSED.
@@ -129,16 +131,18 @@ enum persist_op_requirement {
 	F(bool, all)       \
 	F(u64, since)      \
 	F(bool, release)
-#define PERSIST_REPLY(F) \
-	F(bool, done)    \
-	F(u64, since)    \
-	F(u64, entries)  \
-	F(u64, bytes)    \
-	F(u32, trouble)  \
-	F(str, why)      \
-	F(u64, moved)    \
-	F(str, stalled)  \
-	F(bool, uploading)
+#define PERSIST_REPLY(F)   \
+	F(bool, done)      \
+	F(u64, since)      \
+	F(u64, entries)    \
+	F(u64, bytes)      \
+	F(u32, trouble)    \
+	F(str, why)        \
+	F(u64, moved)      \
+	F(str, stalled)    \
+	F(bool, uploading) \
+	F(u64, accepted)   \
+	F(u64, in_flight)
 
 /* Why an entry is missing from the storage and waiting will not help. */
 enum unstored_reason {
@@ -224,12 +228,19 @@ enum unstored_reason {
  * - `advanced`: operations that have made progress since the previous request.
  *   Workers of older releases leave `reports_progress` false.
  * - `copied`: moves that have copied all files, and are deleting the sources.
+ * - `uploads`, `accepted`, `in_flight`: puts, and their bytes as in the reply
+ *   to `persist`.  The arrays have the same length.
  */
 #define FENCING_LEASE_MS 4000
 #define LANDING_MS       4000
-#define PERMIT_REQUEST(F) \
-	F(u32, worker)    \
-	F(bool, reports_progress) F(u64_array, advanced) F(u64_array, copied)
+#define PERMIT_REQUEST(F)         \
+	F(u32, worker)            \
+	F(bool, reports_progress) \
+	F(u64_array, advanced)    \
+	F(u64_array, copied)      \
+	F(u64_array, uploads)     \
+	F(u64_array, accepted)    \
+	F(u64_array, in_flight)
 #define PERMIT_REPLY(F) F(u64, permit) F(u64_array, unwanted)
 
 /* A worker that moves a directory reports the files that it has copied (see

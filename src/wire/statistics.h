@@ -59,7 +59,7 @@ enum activity_counter {
 	ACTIVITY_HIT_OPENS,
 	ACTIVITY_MISS_OPENS,
 	ACTIVITY_REQUESTS,        /* to storages */
-	ACTIVITY_FAILED_REQUESTS, /* with a status of 5xx, or no response */
+	ACTIVITY_FAILED_REQUESTS, /* acached_ufs_failed_requests_total */
 	ACTIVITY_COUNTERS
 };
 

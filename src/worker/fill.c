@@ -167,13 +167,16 @@ static void fill_count(const struct fill_call *c)
 	const struct fill_request *req = c->req;
 	struct mount_counts *counts = &c->w->env.mount_counts;
 
+	metric_add(METRIC_fetched_bytes, req->bytes.len);
+	mount_counts_add(counts, c->file->mount, MOUNT_FETCHED_BYTES,
+			 req->bytes.len);
+	if (req->is_guess)
+		return;
 	if (req->opens)
 		reads_count_open(&c->w->reads, req->id);
 	use_note(&c->w->reads, &(struct use){ USE_READ, req->id, req->offset,
 					      req->bytes.len });
-	metric_add(METRIC_fetched_bytes, req->bytes.len);
-	mount_counts_add(counts, c->file->mount, MOUNT_FETCHED_BYTES,
-			 req->bytes.len);
+	accounting_note_served(c->call, req->bytes.len);
 	mount_counts_add_read(counts, c->file->mount, true, req->bytes.len);
 }
 
@@ -197,8 +200,7 @@ static void fill_on_info(struct file_wait *wait, int code, const struct err *)
 		fill_end(c, code ? code : -EINVAL, false);
 		return;
 	}
-	if (!c->req->is_guess)
-		fill_count(c);
+	fill_count(c);
 	if (f->dropped || f->rules.never || env->stopping ||
 	    !env_is_lasting_home(env, fill_block(c))) {
 		fill_end(c, 0, false);

@@ -496,10 +496,28 @@ static void forward_on_head(struct http_req *r)
 	}
 }
 
+/* Whether the request carries an object's data, and not its tags or the like.
+ */
+static bool forward_moves_data(const struct job_forward *f, const char *method)
+{
+	static const char *const documents[] = { "acl",        "attributes",
+						 "legal-hold", "retention",
+						 "tagging",    "torrent" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(documents); i++)
+		if (forward_has(f, documents[i]))
+			return false;
+	return job_has_method(f->job, method) && f->job->s3.at.key[0] &&
+	       f->out.request.http.answer.status / 100 == 2 &&
+	       (f->req->changes || !forward_has(f, "uploadId"));
+}
+
 static bool forward_on_data(struct http_req *r, const void *data, size_t len)
 {
 	struct job_forward *f = forward_of(r);
 
+	if (forward_moves_data(f, "GET"))
+		metric_add(METRIC_fetched_bytes, len);
 	text_addn(&f->data, data, len);
 	forward_deliver(f);
 	if (f->data.len >= f->window && forward_reads_object(f) &&
@@ -554,6 +572,16 @@ static uint64_t forward_count_deleted(const struct job_forward *f)
 	return n;
 }
 
+/* The size of the uploaded data, without the framing of aws-chunked. */
+static uint64_t forward_count_uploaded(const struct job_forward *f)
+{
+	const char *decoded =
+		api_request_header(f->req, "x-amz-decoded-content-length");
+	uint64_t n;
+
+	return decoded && s3_number(decoded, &n) ? n : f->upload.len;
+}
+
 static void forward_on_done(struct http_req *r, int rv)
 {
 	struct job_forward *f = forward_of(r);
@@ -564,6 +592,8 @@ static void forward_on_done(struct http_req *r, int rv)
 	f->state = FORWARD_ENDED;
 	if (!rv && r->answer.status / 100 == 2)
 		metric_add(METRIC_objects_deleted, forward_count_deleted(f));
+	if (!rv && forward_moves_data(f, "PUT"))
+		metric_add(METRIC_uploaded_bytes, forward_count_uploaded(f));
 	if (!f->code && (again ? f->dropped > 0 : rv != 0))
 		forward_abort(f, forward_unavailable(
 					 f, again ? "the bucket is in another "

@@ -4,6 +4,8 @@
  * tables.  Thread-safe.
  */
 
+#include <stdio.h>
+
 #include "api/web/page.h"
 #include "api/web/page_health.h"
 
@@ -47,6 +49,23 @@ static bool has_recent(const struct web_page *p, const char *rate)
 	       html_count(p->doc, "recent.interval_ms") <= RECENT_MS;
 }
 
+/* `name` is the start of a field of `total` and of `recent`. */
+static void add_bytes_tile(struct web_page *p, const char *title,
+			   const char *name)
+{
+	char rate[48], tile[160];
+
+	snprintf(tile, sizeof(tile),
+		 "<div><span>%s</span> <b>{total.%s_bytes:size}</b>", title,
+		 name);
+	page_add(p, tile);
+	snprintf(rate, sizeof(rate), "recent.%s_bytes_per_s", name);
+	snprintf(tile, sizeof(tile), " <small>now {%s:size}/s</small>", rate);
+	if (has_recent(p, rate))
+		page_add(p, tile);
+	page_add(p, "</div>\n");
+}
+
 /* A text browser shows each tile as one line. */
 static void add_tiles(struct web_page *p)
 {
@@ -80,7 +99,11 @@ static void add_tiles(struct web_page *p)
 			p,
 			" <small class=\"bad\">{numbers.persist_steps_failing} "
 			"failing</small>");
-	page_add(p, "</div></div>\n");
+	page_add(p, "</div>\n");
+	add_bytes_tile(p, "Read", "read");
+	add_bytes_tile(p, "Fetched from storages", "fetched");
+	add_bytes_tile(p, "Written to storages", "written");
+	page_add(p, "</div>\n");
 }
 
 static void add_jobs(struct web_page *p)
@@ -138,18 +161,18 @@ static void add_requests(struct web_page *p)
 	page_each(p, "total.s3.kinds",
 		  "<tr><td>{kind}<td class=\"n\">{requests}<td class=\"n dim "
 		  "more\">{price:money} / 1,000<td class=\"n\">{cost:money}\n");
-	page_add(p,
-		 "<tr><td>bytes read<td class=\"n\">{total.s3.bytes:size}<td "
-		 "class=\"n dim more\">{prices.transfer:money} / GB<td "
-		 "class=\"n\">{total.s3.transfer_cost:money}\n"
-		 "<tr><td>bytes written<td "
-		 "class=\"n\">{total.s3.written_bytes:size}<td "
-		 "class=\"more\"><td>\n"
-		 "</table></div><p class=\"dim\">{total.s3.failed} failed or "
-		 "not found, {total.s3.retries} retried.");
+	page_add(p, "<tr><td>bytes received<td "
+		    "class=\"n\">{total.s3.bytes:size}<td "
+		    "class=\"n dim more\">{prices.transfer:money} / GB<td "
+		    "class=\"n\">{total.s3.transfer_cost:money}\n"
+		    "<tr><td>bytes sent<td "
+		    "class=\"n\">{total.s3.written_bytes:size}<td "
+		    "class=\"more\"><td>\n"
+		    "</table></div><p class=\"dim\">{total.s3.failed} failed, "
+		    "{total.s3.retries} retried.");
 	if (has_recent(p, "recent.requests_per_s"))
 		page_add(p, " Current rate: {recent.requests_per_s} "
-			    "requests/s, {recent.bytes_per_s:size}/s.");
+			    "requests/s.");
 	page_add(p, "</p></section>\n");
 }
 

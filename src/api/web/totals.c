@@ -54,18 +54,11 @@ static double total_cost(const struct sample_numbers *n,
 	return cost;
 }
 
-/* Includes opens served from a grant.  Clients report those to the worker as a
- * count, after a short delay. */
-static uint64_t all_opens(const struct sample_numbers *n)
-{
-	return counts_opens(n) + n->at[OPENS_TOLD];
-}
-
 static json_t *hit_ratio(const struct sample_numbers *n)
 {
-	return all_opens(n) ? json_real(1 - (double)n->at[OPENS_MISS] /
-						    (double)all_opens(n))
-			    : json_null();
+	return counts_opens(n) ? json_real(1 - (double)n->at[OPENS_MISS] /
+						       (double)counts_opens(n))
+			       : json_null();
 }
 
 static json_t *storages_json(const struct sample_numbers *n,
@@ -83,8 +76,7 @@ static json_t *storages_json(const struct sample_numbers *n,
 				  kind_cost(k, n, config)));
 	json_object_set_new(o, "requests",
 			    text_json_number(counts_ufs_requests(n)));
-	json_object_set_new(o, "failed",
-			    text_json_number(counts_ufs_errors(n)));
+	json_object_set_new(o, "failed", text_json_number(n->at[UFS_FAILED]));
 	json_object_set_new(o, "retries", text_json_number(n->at[UFS_RETRIES]));
 	json_object_set_new(o, "bytes", text_json_number(n->at[UFS_BYTES]));
 	json_object_set_new(o, "written_bytes",
@@ -99,9 +91,9 @@ static json_t *storages_json(const struct sample_numbers *n,
 json_t *totals_counts(const struct sample_numbers *n,
 		      const struct config *config)
 {
-	json_t *o = json_object();
+	json_t *o = counts_bytes_json(n);
 
-	json_object_set_new(o, "opens", text_json_number(all_opens(n)));
+	json_object_set_new(o, "opens", text_json_number(counts_opens(n)));
 	json_object_set_new(o, "misses", text_json_number(n->at[OPENS_MISS]));
 	json_object_set_new(o, "hit_ratio", hit_ratio(n));
 	json_object_set_new(o, "local",
@@ -120,12 +112,15 @@ json_t *totals_rates(const struct sample_numbers *n, uint64_t interval_ms,
 	const double seconds = (double)(interval_ms ? interval_ms : 1) / 1000;
 
 	return json_pack(
-		"{s:o, s:o, s:f, s:f, s:f, s:f}", "interval_ms",
+		"{s:o, s:o, s:f, s:f, s:f, s:f, s:f, s:f, s:f}", "interval_ms",
 		text_json_number(interval_ms), "hit_ratio", hit_ratio(n),
-		"opens_per_s", (double)all_opens(n) / seconds, "requests_per_s",
-		(double)counts_ufs_requests(n) / seconds, "bytes_per_s",
-		(double)n->at[UFS_BYTES] / seconds, "cost_per_hour",
-		total_cost(n, config) * 3600 / seconds);
+		"opens_per_s", (double)counts_opens(n) / seconds,
+		"requests_per_s", (double)counts_ufs_requests(n) / seconds,
+		"bytes_per_s", (double)n->at[UFS_BYTES] / seconds,
+		"cost_per_hour", total_cost(n, config) * 3600 / seconds,
+		"read_bytes_per_s", (double)counts_served(n) / seconds,
+		"fetched_bytes_per_s", (double)n->at[FETCHED_BYTES] / seconds,
+		"written_bytes_per_s", (double)n->at[UPLOADED_BYTES] / seconds);
 }
 
 static void add_members(json_t *sum, const json_t *part)

@@ -1,5 +1,5 @@
 /* `admin top` shows every few seconds how much is read, where it comes from,
- * and which files are opened most. */
+ * how much is uploaded, and which files are opened most. */
 
 #include <math.h>
 #include <stdlib.h>
@@ -201,6 +201,27 @@ static void print_busiest(const struct top *t, FILE *out)
 	}
 }
 
+static void print_traffic(const struct top *t, FILE *out)
+{
+	const struct sample_numbers *all = &t->sample.all;
+	char backlog[64];
+
+	text_files(backlog, sizeof(backlog), all->at[UNPERSISTED_FILES],
+		   all->at[UNPERSISTED_BYTES]);
+	fprintf(out, "%-29s %12s\n", "read in the cluster",
+		size_rate(t, counts_served(&t->sample.servers)));
+	fprintf(out, "%-29s %12s\n", "fetched from storages",
+		size_rate(t, all->at[FETCHED_BYTES]));
+	fprintf(out, "%-29s %12s   not persisted: %s\n", "written to storages",
+		size_rate(t, all->at[UPLOADED_BYTES]), backlog);
+	fprintf(out,
+		"S3 requests      %10.1f/s %12s   %llu failed, %llu retried\n",
+		rate(t, counts_ufs_requests(all)),
+		size_rate(t, all->at[UFS_BYTES] + all->at[UFS_WRITTEN]),
+		(unsigned long long)all->at[UFS_FAILED],
+		(unsigned long long)all->at[UFS_RETRIES]);
+}
+
 static void print_screen(const struct top *t)
 {
 	const struct sample_numbers *s = &t->sample.servers;
@@ -222,11 +243,7 @@ static void print_screen(const struct top *t)
 	print_source(t, out, "peer", READS_PEER, BYTES_PEER);
 	print_source(t, out, "under-storage", READS_UFS, BYTES_UFS);
 	print_hits(t, out);
-	fprintf(out,
-		"S3 requests      %10.1f/s %12s   %llu failed, %llu retried\n",
-		rate(t, counts_ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
-		(unsigned long long)counts_ufs_errors(s),
-		(unsigned long long)s->at[UFS_RETRIES]);
+	print_traffic(t, out);
 	fprintf(out, "cache            %s of %s, %.1f evictions/s\n", used,
 		capacity, rate(t, s->at[EVICTIONS]));
 	top_mounts_print_table(&t->mounts, out,
@@ -243,6 +260,7 @@ static void print_screen(const struct top *t)
 static void print_line(const struct top *t)
 {
 	const struct sample_numbers *s = &t->sample.servers, *n = seen(t);
+	const struct sample_numbers *all = &t->sample.all;
 	FILE *out = t->cli->out;
 	size_t i;
 
@@ -257,9 +275,15 @@ static void print_line(const struct top *t)
 	else
 		fputc('-', out);
 	fprintf(out, " s3=%.1f/s,%s failed=%llu used=%llu",
-		rate(t, counts_ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
-		(unsigned long long)counts_ufs_errors(s),
+		rate(t, counts_ufs_requests(all)),
+		size_rate(t, all->at[UFS_BYTES] + all->at[UFS_WRITTEN]),
+		(unsigned long long)all->at[UFS_FAILED],
 		(unsigned long long)s->at[CACHE_USED]);
+	fprintf(out, " read=%s fetched=%s written=%s unpersisted=%llu",
+		size_rate(t, counts_served(s)),
+		size_rate(t, all->at[FETCHED_BYTES]),
+		size_rate(t, all->at[UPLOADED_BYTES]),
+		(unsigned long long)s->at[UNPERSISTED_BYTES]);
 	for (i = 0; i < t->n_busy; i++)
 		if (t->busy[i].path) {
 			fprintf(out, " busiest=%llu:",
@@ -296,6 +320,7 @@ static json_t *busiest_json(const struct top *t)
 static void print_object(const struct top *t)
 {
 	const struct sample_numbers *s = &t->sample.servers, *n = seen(t);
+	const struct sample_numbers *all = &t->sample.all;
 	json_t *o = json_object();
 
 	json_object_set_new(o, "interval_ms", text_json_number(t->took_ms));
@@ -315,13 +340,19 @@ static void print_object(const struct top *t)
 	json_object_set_new(o, "hit_ratio",
 			    counts_opens(n) ? json_real(hit_ratio(n))
 					    : json_null());
-	json_object_set_new(o, "s3",
-			    json_pack("{s:I, s:I, s:I, s:I}", "requests",
-				      (json_int_t)counts_ufs_requests(s),
-				      "failed",
-				      (json_int_t)counts_ufs_errors(s),
-				      "retries", (json_int_t)s->at[UFS_RETRIES],
-				      "bytes", (json_int_t)s->at[UFS_BYTES]));
+	json_object_set_new(
+		o, "s3",
+		json_pack("{s:I, s:I, s:I, s:I, s:I}", "requests",
+			  (json_int_t)counts_ufs_requests(all), "failed",
+			  (json_int_t)all->at[UFS_FAILED], "retries",
+			  (json_int_t)all->at[UFS_RETRIES], "bytes",
+			  (json_int_t)all->at[UFS_BYTES], "written_bytes",
+			  (json_int_t)all->at[UFS_WRITTEN]));
+	json_object_update_new(o, counts_bytes_json(all));
+	json_object_set_new(o, "unpersisted_files",
+			    text_json_number(s->at[UNPERSISTED_FILES]));
+	json_object_set_new(o, "unpersisted_bytes",
+			    text_json_number(s->at[UNPERSISTED_BYTES]));
 	json_object_set_new(o, "cache",
 			    json_pack("{s:I, s:I, s:I}", "capacity",
 				      (json_int_t)s->at[CACHE_CAPACITY], "used",

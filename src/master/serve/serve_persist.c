@@ -54,6 +54,16 @@ static bool fail_by_conflict(struct persist_handler *op, uint64_t ino)
 	return true;
 }
 
+static void reply_with_uploads(struct persist_handler *op,
+			       struct persist_reply reply)
+{
+	if (!reply.done)
+		upload_progress_fill(&op->term->upload_progress,
+				     journal_namespace(op->term->o.journal),
+				     op->wait.ino, &reply);
+	rpc_reply(op->call, &reply);
+}
+
 static void on_waited(struct persist_wait *wait,
 		      const struct persist_reply *reply)
 {
@@ -68,7 +78,7 @@ static void on_waited(struct persist_wait *wait,
 	else if (reply && reply->done && op->is_missing)
 		rpc_fail(op->call, -ENOENT, "%s", err_text(-ENOENT));
 	else if (reply)
-		rpc_reply(op->call, reply);
+		reply_with_uploads(op, *reply);
 	else
 		rpc_fail(op->call, ERR_NOT_LEADER, "%s",
 			 err_text(ERR_NOT_LEADER));
@@ -213,6 +223,8 @@ void serve_permit(void *role, struct rpc_call *call, const void *request)
 
 	if (!is_worker(call))
 		return;
+	upload_progress_note(&t->upload_progress,
+			     journal_namespace(t->o.journal), req);
 	unwanted = persister_renew_lease(&t->persister, req, &reply);
 	rpc_reply(call, &reply);
 	free(unwanted);

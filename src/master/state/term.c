@@ -480,6 +480,7 @@ void term_free(struct term *t)
 	lock_keeper_close(&t->locks);
 	policy_updater_close(&t->policy_updater);
 	mount_sums_close(&t->mount_sums);
+	upload_progress_close(&t->upload_progress);
 	persister_close(&t->persister);
 	retention_close(&t->retention);
 	replicator_close(&t->replicator);

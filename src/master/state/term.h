@@ -32,6 +32,7 @@
 #include "master/workers/policy_updates.h"
 #include "master/workers/preloader.h"
 #include "master/workers/replicator.h"
+#include "master/workers/upload_progress.h"
 #include "master/workers/workers.h"
 #include "rpc/server.h"
 
@@ -84,6 +85,7 @@ struct term {
 	struct gateways gateways;
 	struct policy_updater policy_updater;
 	struct mount_sums mount_sums;
+	struct upload_progress upload_progress;
 	struct expiry expiry;
 	struct pin_estimate pin_estimate;
 	struct duplicates duplicates;

@@ -94,6 +94,10 @@
 	  "")                                                                  \
 	M(COUNTER, ufs_error, "acached_ufs_requests_total",                    \
 	  "status=\"error\"", "")                                              \
+	M(COUNTER, ufs_failed, "acached_ufs_failed_requests_total", "",        \
+	  "HTTP requests to storages that got an error or no response. "       \
+	  "Expected responses, such as 404 to a lookup or 412 to a "           \
+	  "condition, do not count.")                                          \
 	M(COUNTER, ufs_get, "acached_ufs_calls_total", "kind=\"get\"",         \
 	  "HTTP requests to storages, by the request types that providers "    \
 	  "bill. A copy counts as a put or a post.")                           \
@@ -111,9 +115,9 @@
 	M(COUNTER, objects_replaced, "acached_ufs_destroyed_objects_total",    \
 	  "by=\"replace\"", "")                                                \
 	M(COUNTER, ufs_written, "acached_ufs_written_bytes_total", "",         \
-	  "Bytes sent to storages.")                                           \
+	  "Bytes of HTTP request bodies sent to storages, including retries.") \
 	M(COUNTER, ufs_bytes, "acached_ufs_read_bytes_total", "",              \
-	  "Bytes received from storages.")                                     \
+	  "Bytes of HTTP response bodies from storages, including listings.")  \
 	M(BY_MOUNT_COUNTER, mount_hits, "acached_mount_hits_total",            \
 	  "mount=\"MOUNT\"",                                                   \
 	  "Reads that a cache served. An open whose reads bypass the workers " \
@@ -203,8 +207,18 @@
 	  "Fetches of load jobs that were delayed to give priority to "        \
 	  "readers.")                                                          \
 	M(COUNTER, fetched_bytes, "acached_fetched_bytes_total", "",           \
-	  "Bytes of files that this worker has fetched from storages of any "  \
+	  "Bytes of files that this process has fetched from storages of any " \
 	  "kind.")                                                             \
+	M(COUNTER, uploaded_bytes, "acached_uploaded_bytes_total", "",         \
+	  "Bytes of files that storages of any kind have accepted from this "  \
+	  "process. A large file counts part by part.")                        \
+	M(COUNTER, served_mountpoints, "acached_served_bytes_total",           \
+	  "to=\"mountpoints\"",                                                \
+	  "Bytes that this worker has served to mountpoints, or to "           \
+	  "libraries, commands and gateways. An open whose reads bypass the "  \
+	  "worker counts with the size of the file.")                          \
+	M(COUNTER, served_others, "acached_served_bytes_total",                \
+	  "to=\"others\"", "")                                                 \
 	M(COUNTER, refetched_space, "acached_refetched_bytes_total",           \
 	  "cause=\"space\"",                                                   \
 	  "Estimate of the bytes that this worker has fetched for reads a "    \

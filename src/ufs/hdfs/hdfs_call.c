@@ -212,6 +212,9 @@ static void call_make(struct http_call *http)
 	c->error = HDFS_NO_ERROR;
 	c->knew_kerberos = c->session->kerberos;
 	c->may_shortcut = c->challenged = c->sent_ticket = false;
+	/* A request without a ticket may get the challenge for one. */
+	http->req.expected_status =
+		needs_auth && (c->needs_ticket || !cookie->len) ? 0 : 401;
 	text_clear(&c->body);
 	if (c->request.step && c->route != HDFS_PROBE)
 		http_step_make(c->request.step, http);

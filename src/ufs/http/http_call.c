@@ -532,24 +532,12 @@ static void on_error_response(struct http_call *c)
 		http_call_end(c, c->err.code);
 }
 
-static void count_status(int status)
-{
-	metric_add(status == 0    ? METRIC_ufs_error
-		   : status < 400 ? METRIC_ufs_ok
-		   : status < 500 ? METRIC_ufs_4xx
-				  : METRIC_ufs_5xx,
-		   1);
-}
-
 static void on_done(struct http_req *r, int rv)
 {
 	struct http_call *c = container_of(r, struct http_call, req);
 
 	c->sent = false;
-	count_status(c->refused || !rv ? r->answer.status : 0);
 	metric_add(METRIC_ufs_retries, c->race.hedged);
-	metric_add(METRIC_ufs_written, r->uploaded);
-	metric_add(METRIC_ufs_bytes, c->received);
 	c->throttled = !rv && http_call_is_throttled(r);
 	if (!rv && c->refusals->count && !c->throttled &&
 	    !http_status_is_transient(r->answer.status) &&

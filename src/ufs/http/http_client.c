@@ -20,6 +20,7 @@
 #include "base/amount.h"
 #include "base/mem.h"
 #include "codec/url.h"
+#include "runtime/report/metrics.h"
 #include "ufs/http/http_handle.h"
 #include "ufs/http/http_proxy.h"
 #include "ufs/http/http_slots.h"
@@ -392,6 +393,35 @@ static bool leaves_open(int status)
 	return status >= 500 && status != 501 && status != 503;
 }
 
+/* Whether a status of 4xx only answers the request's question: a name is
+ * missing or taken, a version has changed, or a range is past the end. */
+static bool http_status_is_expected(const struct http_req *r)
+{
+	const int status = r->answer.status;
+	const bool stores =
+		strcmp(r->method, "PUT") == 0 || strcmp(r->method, "POST") == 0;
+
+	return status == (stores ? 409 : 404) || status == 412 ||
+	       status == 416 || status == r->expected_status;
+}
+
+/* If the owner has ended the request, only its status can make it a failure. */
+static void http_count_result(const struct http_req *r, int rv)
+{
+	const bool is_abandoned = rv == -ECANCELED || rv == -EPROTO;
+	const int status = !rv || is_abandoned ? r->answer.status : 0;
+
+	if (rv == -ECANCELED && !status)
+		return;
+	metric_add(status == 0    ? METRIC_ufs_error
+		   : status < 400 ? METRIC_ufs_ok
+		   : status < 500 ? METRIC_ufs_4xx
+				  : METRIC_ufs_5xx,
+		   1);
+	metric_add(METRIC_ufs_failed,
+		   !status || (status >= 400 && !http_status_is_expected(r)));
+}
+
 /* Ends a request that curl has or that waits. */
 static void http_finish(struct http_req *r, CURLcode code)
 {
@@ -413,6 +443,10 @@ static void http_finish(struct http_req *r, CURLcode code)
 	}
 	if (r->delivered && (rv || leaves_open(r->answer.status)))
 		r->upload->unsure = true;
+	if (r->upload && r->upload->in_flight)
+		*r->upload->in_flight -= r->uploaded;
+	if (c->is_billed)
+		http_count_result(r, rv);
 	list_remove(&r->link);
 	if (h) {
 		release_slot(c, r, rv);

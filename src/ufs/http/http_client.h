@@ -93,6 +93,7 @@ struct http_upload {
 	/* The server copies so many bytes before it answers, and may be silent
 	 * meanwhile: `stall_s` once more for each 32 MiB. */
 	uint64_t copies;
+	_Atomic uint64_t *in_flight; /* NULL, or as in struct ufs_progress */
 };
 
 /* A method, URL and the rest as they go on the wire. */
@@ -124,6 +125,8 @@ struct http_req {
 	bool isolated;
 	/* It is only a check, so its success is no progress. */
 	bool probe;
+	/* 0, or a status of 4xx that does not count as a failure. */
+	int expected_status;
 	/* It asks a metadata service, and never goes through a proxy. */
 	bool direct;
 	/* It fails if a reused connection closes; else curl sends it again. */

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ufs/ufs_driver.h"
+
 enum { PIECE_BYTES = 4 << 20 };
 
 static void on_filled(struct task *t)
@@ -73,6 +75,11 @@ size_t http_feed_fill(struct http_feed *f, uint64_t offset, void *buf,
 	if (len > piece->len - at)
 		len = piece->len - at;
 	memcpy(buf, (const char *)piece->buf + at, len);
+	/* A stream has no response before its end. */
+	if (offset + len > f->counted) {
+		ufs_write_count(f->w, offset + len - f->counted);
+		f->counted = offset + len;
+	}
 	return len;
 }
 

@@ -32,6 +32,7 @@ struct http_feed {
 
 	/* private */
 	struct http_feed_piece pieces[3];
+	uint64_t counted; /* the most bytes that any attempt has taken */
 };
 
 /* Implements fill() of struct http_upload. */

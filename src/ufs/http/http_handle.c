@@ -115,6 +115,8 @@ static size_t on_body(char *data, size_t size, size_t n, void *owner)
 	r->moved_ms = loop_now_ms(r->handle->loop);
 	if (r->paused)
 		return CURL_WRITEFUNC_PAUSE;
+	if (r->handle->is_billed && r->answer.status / 100 == 2)
+		metric_add(METRIC_ufs_bytes, size * n);
 	if (r->cancelled || !r->on_body(r, data, size * n))
 		return 0;
 	return r->cancelled ? 0 : size * n;
@@ -250,12 +252,20 @@ static size_t on_send(char *buf, size_t size, size_t n, void *owner)
 		r->delivered = true;
 	}
 	r->uploaded += len;
+	if (u->in_flight)
+		*u->in_flight += len;
+	if (r->handle->is_billed)
+		metric_add(METRIC_ufs_written, len);
 	return len;
 }
 
 static int on_rewind(void *owner, curl_off_t offset, int)
 {
-	((struct http_handle *)owner)->req->uploaded = (uint64_t)offset;
+	struct http_req *r = ((struct http_handle *)owner)->req;
+
+	if (r->upload && r->upload->in_flight)
+		*r->upload->in_flight -= r->uploaded - (uint64_t)offset;
+	r->uploaded = (uint64_t)offset;
 	return CURL_SEEKFUNC_OK;
 }
 

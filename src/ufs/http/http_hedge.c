@@ -313,6 +313,7 @@ static void hedge_send(struct http_race *r)
 		.awaited = first->awaited,
 		.began_us = first->began_us,
 		.started_ms = &hedge->response.sent_ms,
+		.expected_status = first->expected_status,
 		.direct = first->direct,
 		.all_fields = first->all_fields,
 		.on_field = first->on_field ? hedge_on_field : NULL,

@@ -199,6 +199,8 @@ void *http_step_for(struct ufs_part *part, const char *method, const char *path)
 	s->part = part;
 	s->upload.body = part->bytes.buf;
 	s->upload.len = part->bytes.buf ? part->bytes.len : 0;
+	if (s->write->w->progress)
+		s->upload.in_flight = &s->write->w->progress->in_flight;
 	return s;
 }
 

@@ -287,6 +287,7 @@ static void step_start(struct http_step *http)
 	call->query = http->query.at;
 	call->step = http;
 	call->is_probe = s->digests == S3_DIGEST_WRONG_CRC;
+	call->http.req.expected_status = call->is_probe ? 400 : 0;
 	call->payload = s->sha256[0]       ? s->sha256
 			: http->upload.len ? S3_UNSIGNED_PAYLOAD
 					   : S3_EMPTY_SHA256;

@@ -2,6 +2,7 @@
 
 #include "worker/fetch/accounting.h"
 
+#include "rpc/server.h"
 #include "runtime/report/metrics.h"
 #include "store/drafts/drafts.h"
 #include "worker/fetch/fetcher.h"
@@ -14,7 +15,18 @@ void accounting_note_open(struct fetcher *fetcher, uint64_t file)
 		f->misses_due = 0;
 }
 
-void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file)
+void accounting_note_served(const struct rpc_call *call, uint64_t bytes)
+{
+	const enum rpc_role role = rpc_call_peer(call)->role;
+
+	if (role == RPC_FUSE)
+		metric_add(METRIC_served_mountpoints, bytes);
+	else if (role == RPC_CLIENT)
+		metric_add(METRIC_served_others, bytes);
+}
+
+void accounting_note_direct_open(struct fetcher *fetcher,
+				 const struct rpc_call *call, uint64_t file)
 {
 	struct mount_counts *counts = &fetcher->env->mount_counts;
 	struct file *f = file_find(fetcher, file);
@@ -25,8 +37,10 @@ void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file)
 		st = (struct store_file_state){ .mount = f ? f->mount : 0,
 						.size = f ? f->length : 0 };
 	/* The open may be reported to every worker that has a block. */
-	if (st.complete || env_is_home(fetcher->env, first, 0))
+	if (st.complete || env_is_home(fetcher->env, first, 0)) {
 		mount_counts_add_read(counts, st.mount, false, st.size);
+		accounting_note_served(call, st.size);
+	}
 	if (f)
 		f->hits_due = 0;
 }

@@ -14,6 +14,7 @@
 
 struct fetch;
 struct fetcher;
+struct rpc_call;
 
 struct accounted_read {
 	uint64_t bytes;   /* 0: it has failed */
@@ -22,9 +23,12 @@ struct accounted_read {
 	bool from_this_host;
 };
 
+/* Counts bytes for the caller's kind of reader, unless it is a worker. */
+void accounting_note_served(const struct rpc_call *call, uint64_t bytes);
 void accounting_note_open(struct fetcher *fetcher, uint64_t file);
 /* A client serves an open from a descriptor, a replica or its page cache. */
-void accounting_note_direct_open(struct fetcher *fetcher, uint64_t file);
+void accounting_note_direct_open(struct fetcher *fetcher,
+				 const struct rpc_call *call, uint64_t file);
 /* A client gets the descriptor of a file that it has open, and its reads become
  * invisible.  The part that a load or preload has fetched counts as one hit. */
 void accounting_note_late_grant(struct fetcher *fetcher, uint64_t file);

@@ -46,6 +46,8 @@ struct execution {
 	struct err unread; /* why the draft could not be read */
 	struct list ops;   /* storage requests in flight */
 
+	struct ufs_progress progress; /* of a put */
+
 	/* The `moved` call in flight, or NULL. */
 	struct cluster_call *reporting;
 

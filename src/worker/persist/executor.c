@@ -22,6 +22,7 @@
 
 #include "base/acl_limits.h"
 #include "base/amount.h"
+#include "base/array.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
@@ -251,12 +252,33 @@ static void reply_end(struct execution *exec, int code, const struct err *err)
 	rpc_reply(exec->call, &reply);
 }
 
+static void report_upload(const struct execution *exec, uint64_t accepted)
+{
+	struct upload_report *r = &exec->executor->report;
+
+	ARRAY_PUSH(&r->uploads, exec->req->step);
+	ARRAY_PUSH(&r->accepted, accepted);
+	ARRAY_PUSH(&r->in_flight, exec->progress.in_flight);
+}
+
+static void report_clear(struct upload_report *r)
+{
+	free(r->uploads.at);
+	free(r->accepted.at);
+	free(r->in_flight.at);
+	*r = (struct upload_report){ 0 };
+}
+
 void execution_end(struct execution *exec, int code, const struct err *err)
 {
 	struct executor *executor = exec->executor;
 
 	list_remove(&exec->link);
 	executor->advanced |= !code;
+	/* After a failure or staging, the leader still has the operation. */
+	if (exec->req->kind == PERSIST_OP_PUT &&
+	    (code || exec->phase == PUT_STAGE))
+		report_upload(exec, code ? 0 : exec->progress.accepted);
 	storage_use_end(&exec->storage, code);
 	if (exec->state == EXECUTION_RUNNING && exec->share.len) {
 		executor->budget->held -= exec->share.len;
@@ -623,6 +645,7 @@ static uint64_t *list_copied(struct executor *p, size_t *n)
 static void prepare_lease_request(struct cluster_call *call)
 {
 	struct executor *executor = container_of(call, struct executor, ask);
+	struct upload_report *r = &executor->report;
 	struct permit_request req = { .worker = executor->env->id,
 				      .reports_progress = true };
 	uint64_t *advanced = list_advanced(executor, &req.advanced.n);
@@ -630,11 +653,18 @@ static void prepare_lease_request(struct cluster_call *call)
 
 	req.advanced.at = advanced;
 	req.copied.at = copied;
+	FOR_EACH (struct execution, exec, &executor->executions, link)
+		if (exec->progress.accepted || exec->progress.in_flight)
+			report_upload(exec, exec->progress.accepted);
+	req.uploads = (schema_u64_array){ r->uploads.at, r->uploads.n };
+	req.accepted = (schema_u64_array){ r->accepted.at, r->accepted.n };
+	req.in_flight = (schema_u64_array){ r->in_flight.at, r->in_flight.n };
 	executor->asks++;
 	executor->asked_us = loop_clock_us(executor->loop);
 	cluster_encode(call, &req);
 	free(advanced);
 	free(copied);
+	report_clear(r);
 }
 
 static void lease_request(struct executor *executor)
@@ -837,6 +867,7 @@ void executor_stop(struct executor *executor)
 
 void executor_close(struct executor *executor)
 {
+	report_clear(&executor->report);
 	shares_close(&executor->memory);
 	shares_close(&executor->extra_parts);
 }

@@ -29,6 +29,14 @@ struct executor_options {
 	const char *state_dir; /* may be NULL */
 };
 
+/* The progress of puts, for the next request for the fencing lease. */
+struct upload_report {
+	struct {
+		uint64_t *at;
+		size_t n, capacity;
+	} uploads, accepted, in_flight;
+};
+
 struct executor {
 	struct worker_env *env;
 	struct loop *loop;
@@ -55,6 +63,7 @@ struct executor {
 	bool asking;
 	/* Some operation has advanced or ended since the last renewal. */
 	bool advanced;
+	struct upload_report report;
 	uint64_t asks;     /* number of lease requests sent */
 	uint64_t asked_us; /* when the last one was sent */
 };

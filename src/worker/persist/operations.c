@@ -327,6 +327,7 @@ static void put_entry(struct storage_call *op)
 	operation_enter(op, OPERATION_WRITING);
 	op->write.pull = execution_pull_draft;
 	op->write.gate = &execution_part_gate;
+	op->write.progress = &op->exec->progress;
 	op->write.original = operation_of(op)->edited;
 	op->write.edits =
 		op->exec->req->source.path.len && !op->exec->req->source.id;

@@ -136,7 +136,7 @@ static void answer(struct reads *reads, struct rpc_call *call, uint64_t id,
 		   1);
 	if (fd >= 0) {
 		metric_add(METRIC_granted_open_bytes, reply->length);
-		accounting_note_direct_open(reads->fetcher, id);
+		accounting_note_direct_open(reads->fetcher, call, id);
 	}
 	send_reply(call, reply, fd);
 }
@@ -385,7 +385,8 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 						req->ids.at[i]);
 	metric_add(METRIC_opens_told, req->opened.n);
 	for (i = 0; i < req->opened.n; i++) {
-		accounting_note_direct_open(reads->fetcher, req->opened.at[i]);
+		accounting_note_direct_open(reads->fetcher, call,
+					    req->opened.at[i]);
 		if (store_file_state(reads->store, req->opened.at[i], &st) == 0)
 			metric_add(METRIC_granted_open_bytes, st.size);
 	}

@@ -702,6 +702,7 @@ static void count_answer(struct read_call *r)
 
 	metric_add(counts[r->source][0], 1);
 	metric_add(counts[r->source][1], r->len);
+	accounting_note_served(r->call, r->len);
 	r->accounted.bytes = r->len;
 }
 

@@ -11,10 +11,12 @@
 
 #include "lib/sim.h"
 #include "runtime/memory/buffer.h"
+#include "ufs/http/http_feed.h"
 #include "ufs/ufs_parts.h"
 
 static struct fixture {
 	struct ufs_write write;
+	struct ufs_progress progress;
 	struct ufs_parts parts;
 	uint64_t length;   /* the file's final size */
 	uint64_t pulled;   /* end of the data pulled */
@@ -82,7 +84,9 @@ static uint64_t put_open(uint64_t length, bool grows)
 	struct loop *loop = sim_new();
 
 	f = (struct fixture){
-		.write = { .stat.size = UFS_SIZE_OPEN, .pull = pull },
+		.write = { .stat.size = UFS_SIZE_OPEN,
+			   .pull = pull,
+			   .progress = &f.progress },
 		.parts = { .w = &f.write,
 			   .loop = loop,
 			   .size = UFS_SIZE_OPEN,
@@ -97,6 +101,7 @@ static uint64_t put_open(uint64_t length, bool grows)
 	sim_free(loop);
 	assert_true(f.ended);
 	assert_int_equal(f.sent, length);
+	assert_int_equal(f.progress.accepted, length);
 	assert_int_equal(ufs_parts_count(&f.parts), f.n);
 	return f.n;
 }
@@ -254,7 +259,37 @@ static void a_copy_follows_its_width(void **)
 	assert_int_equal(f.sent, 399);
 }
 
-TEST_MAIN(TEST(a_copy_follows_its_width), TEST(a_gate_adds_and_withdraws_parts),
+static void pull_zeros(struct ufs_write *, struct ufs_pull *p)
+{
+	memset(p->buf, 0, p->len);
+	p->done(p, 0);
+}
+
+static void on_fed(struct http_feed *)
+{
+}
+
+static void a_stream_counts_each_byte_once(void **)
+{
+	struct ufs_progress progress = { 0 };
+	struct ufs_write w = { .stat.size = 100,
+			       .pull = pull_zeros,
+			       .progress = &progress };
+	struct http_feed feed = { &w, sim_new(), .changed = on_fed };
+	char buf[100];
+
+	assert_int_equal(http_feed_fill(&feed, 0, buf, 60), 0);
+	sim_run(feed.loop, 1);
+	assert_int_equal(http_feed_fill(&feed, 0, buf, 60), 60);
+	assert_int_equal(progress.accepted, 60);
+	assert_int_equal(http_feed_fill(&feed, 0, buf, 100), 100); /* a retry */
+	assert_int_equal(progress.accepted, 100);
+	http_feed_close(&feed);
+	sim_free(feed.loop);
+}
+
+TEST_MAIN(TEST(a_copy_follows_its_width), TEST(a_stream_counts_each_byte_once),
+	  TEST(a_gate_adds_and_withdraws_parts),
 	  TEST(a_failure_returns_all_tickets),
 	  TEST(a_gate_cannot_exceed_the_storages_width),
 	  TEST(buffers_return_to_the_pool), TEST(the_file_may_end_anywhere),

@@ -85,6 +85,21 @@ static void summary_add_counts(struct summary *s, const char *text)
 	}
 }
 
+/* Mountpoints and the job's S3 gateway count their reads exactly.  A worker
+ * cannot tell the reads of that gateway from those of libraries. */
+static void summary_add_bytes(struct summary *s, const char *role,
+			      const char *text)
+{
+	s->fetched_bytes +=
+		(uint64_t)summary_metric(text, "acached_fetched_bytes_total");
+	s->persisted_bytes +=
+		(uint64_t)summary_metric(text, "acached_uploaded_bytes_total");
+	s->has_gateway |= strcmp(role, "api") == 0;
+	if (!s->has_gateway)
+		s->read_bytes += (uint64_t)summary_metric(
+			text, "acached_served_bytes_total{to=\"others\"}");
+}
+
 static void summary_add(struct summary *s, const char *role, const char *text)
 {
 	const double throttled_s =
@@ -92,6 +107,7 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 
 	s->throttled_ms = MAX(s->throttled_ms, (uint64_t)(1000 * throttled_s));
 	summary_add_counts(s, text);
+	summary_add_bytes(s, role, text);
 	if (strcmp(role, "fuse") == 0) {
 		s->mountpoints++;
 		s->open_requests += (uint64_t)summary_metric(
@@ -112,12 +128,8 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 			text, "acached_granted_open_bytes_total");
 		s->shared_bytes += (uint64_t)summary_metric(
 			text, "acached_pool_read_bytes_total");
-		s->fetched_bytes += (uint64_t)summary_metric(
-			text, "acached_fetched_bytes_total");
 	} else if (strcmp(role, "master") == 0) {
 		s->masters++;
-		s->persisted_bytes += (uint64_t)summary_metric(
-			text, "acached_persisted_bytes_total");
 	}
 }
 
@@ -317,8 +329,11 @@ static void summary_say_bytes(struct text *t, const struct summary *s,
 	if (s->has_no_mountpoint)
 		text_addf(t,
 			  "acached: read %s through the cache, which fetched "
-			  "%s from the storage\n",
-			  read, fetched);
+			  "%s from the storage%s%s%s\n",
+			  read, fetched,
+			  s->persisted_bytes ? ", and wrote " : "",
+			  s->persisted_bytes ? persisted : "",
+			  s->persisted_bytes ? " to it" : "");
 	else
 		text_addf(t,
 			  "acached: %sread %s, fetched %s from the storage, "

@@ -61,6 +61,7 @@ struct summary {
 	struct scratch_summary scratch; /* Only the master's node has it. */
 	uint64_t job_ms; /* The same.  Waits are compared with it. */
 	bool has_no_mountpoint;
+	bool has_gateway; /* It reports before this node's worker. */
 };
 
 /* Adds the counters of `role` ("fuse", "api", "worker" or "master") if it runs
