@@ -615,11 +615,14 @@ const struct cli_command cli_fs_commands[] = {
 	  "has excluded.\n"
 	  "If the files do not fit beside the other pins, the pin keeps those "
 	  "that are read first, up to their quota, and the command says how "
-	  "much. "
+	  "much; stat shows it later. "
 	  "Such pins together keep at most two thirds of each worker's cache, "
 	  "and yield to writes and to pins that fit. "
 	  "Run the command again after the data set or the cache has changed "
-	  "its size.\n" POLICY_SCOPE,
+	  "its size.\n"
+	  "A file counts with its space in the cache: whole blocks of 4 KiB, "
+	  "and nearly 1 KiB more. If a directory cannot be listed, the command "
+	  "fails and changes no pin.\n" POLICY_SCOPE,
 	  NULL, cli_no_flags, 1, 4, cmd_pin },
 	{ "fs", "prefetch", "[MOUNTPOINT]",
 	  "fetch files just before a program reads them",

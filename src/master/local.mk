@@ -204,6 +204,7 @@ libmaster_a_SOURCES += %D%/persist/tree_listing.c
 libmaster_a_SOURCES += %D%/persist/vanished.c
 
 libmaster_a_SOURCES += %D%/policy/expiry.c %D%/policy/expiry.h
+libmaster_a_SOURCES += %D%/policy/partial_pins.c %D%/policy/partial_pins.h
 libmaster_a_SOURCES += %D%/policy/pin_space.c %D%/policy/pin_space.h
 
 libmaster_a_SOURCES += %D%/quorum/address_book.c %D%/quorum/address_book.h

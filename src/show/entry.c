@@ -63,6 +63,7 @@ void pin_result_json(json_t *o, const struct set_rule_reply *r)
 	if (r->rules.partial) {
 		json_object_set_new(o, "needs", text_json_number(r->needs));
 		json_object_set_new(o, "keeps", text_json_number(r->keeps));
+		json_object_set_new(o, "sharing", text_json_number(r->sharing));
 	}
 	if (!r->n_exceptions)
 		return;
@@ -170,6 +171,18 @@ static json_t *json_numbers(const schema_u32_array *a)
 	return all;
 }
 
+static void put_pin_size(json_t *rules, const struct stat_reply *r)
+{
+	json_t *pin = json_object_get(rules, "pin");
+
+	if (!pin || r->pin_count == PIN_UNCOUNTED)
+		return;
+	json_object_set_new(pin, "keeps", text_json_number(r->pin_keeps));
+	json_object_set_new(pin, "sharing", text_json_number(r->pin_sharing));
+	json_object_set_new(pin, "counting",
+			    json_boolean(r->pin_count == PIN_COUNTING));
+}
+
 json_t *stat_json(const struct stat_reply *r)
 {
 	json_t *o = text_json_attr(&r->attr);
@@ -190,5 +203,6 @@ json_t *stat_json(const struct stat_reply *r)
 		json_object_set_new(o, "cached",
 				    json_string(cached_word(r->cached)));
 	json_object_set_new(o, "rules", rules_json(&r->rules, &r->ruled_by));
+	put_pin_size(json_object_get(o, "rules"), r);
 	return o;
 }

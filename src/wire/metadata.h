@@ -131,6 +131,8 @@ enum difference_kind {
  * - `unpersisted_files`: the files at and below the path whose data is only on
  *   workers.
  * - `partly_cached`: with CACHED_PART, the bytes of the fully cached blocks.
+ * - `pin_keeps`, `pin_sharing`: under a partial pin, as in SET_RULE_REPLY.
+ *   `pin_count` is an enum pin_count.
  */
 #define STAT_REQUEST(F)  \
 	F(bytes, path)   \
@@ -150,7 +152,10 @@ enum difference_kind {
 	F(bytes_array, ruled_by)  \
 	F(u64, unpersisted_files) \
 	F(u64, unpersisted_bytes) \
-	F(u64, partly_cached)
+	F(u64, partly_cached)     \
+	F(u32, pin_count)         \
+	F(u64, pin_keeps)         \
+	F(u32, pin_sharing)
 
 /*
  * Lists the directory `id`, or `path` if `id` is 0, in the master's order.  If

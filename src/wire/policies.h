@@ -62,6 +62,10 @@ enum rule_given {
 /* Bits of rules.tiers, by enum tier. */
 enum rule_tiers { IN_MEMORY = 2, IN_SSD = 4, IN_HDD = 8 };
 
+/* Whether a leader has measured the space of a partial pin.  That of release
+ * 0.10.0 never does.  While it is counting, its figures are preliminary. */
+enum pin_count { PIN_UNCOUNTED, PIN_COUNTING, PIN_COUNTED };
+
 /*
  * Sets a policy on `path` and everything below it, including entries that
  * appear later.  For each kind of policy, the one on the most specific path
@@ -70,12 +74,14 @@ enum rule_tiers { IN_MEMORY = 2, IN_SSD = 4, IN_HDD = 8 };
  * place of rules.ttl_end_ms.  The reply has the resulting effective policies.
  *
  * The leader decides whether a pin is `partial`.  It then replies with the
- * bytes that the pin `needs`, the most that it `keeps`, and the number of other
- * partial pins `sharing` that space.  After a pin, `exceptions` has some of the
- * `n_exceptions` excluded paths below it.  After an unpin, it has the pins.
+ * cache space that the pin `needs`, the most that it `keeps`, and the number of
+ * other partial pins `sharing` that space.  After a pin, `exceptions` has some
+ * of the `n_exceptions` excluded paths below it.  After an unpin, it has the
+ * pins.
  *
  * Fails with -ENOENT if the path does not exist, and with -EINVAL or -ENOSPC
- * and an explanation if the policy cannot be applied.
+ * and an explanation if the policy cannot be applied.  A pin also fails with
+ * the error of a listing that it needs.
  */
 #define SET_RULE_REQUEST(F) \
 	F(origin, origin)   \

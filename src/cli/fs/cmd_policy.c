@@ -33,12 +33,12 @@ static void print_partial(const struct policy_command *s,
 	text_size(needs, sizeof(needs), r->needs);
 	fprintf(s->cli->out,
 		"%s does not fit into the available cache space, so the pin "
-		"keeps up to %s of its %s.\n",
+		"keeps up to %s of its %s, counted as space in the cache.\n",
 		TEXT_PATH(s->path), keeps, needs);
 	if (r->needs && !r->keeps)
 		cli_warn(s->cli, "other pins take the whole cache: remove one "
 				 "with `acached fs unpin`, or add cache space");
-	else if (r->sharing)
+	if (r->sharing)
 		cli_warn(s->cli,
 			 "it shares that space with %u other %s not fit, and "
 			 "the files that are read first stay: divide the space "

@@ -208,7 +208,7 @@ static int on_stat(void *arg, const void *reply)
 				"cached:", cached_word(r->cached),
 				"block size:",
 				(unsigned long long)r->block_size);
-		rules_print(cli, &r->rules, &r->ruled_by, &r->path);
+		rules_print(cli, r);
 		return 0;
 	}
 	cli_print_json(cli, stat_json(r));

@@ -46,9 +46,25 @@ static void end_rule(struct cli *cli, const schema_bytes_array *ruled_by,
 	fputc('\n', cli->out);
 }
 
-void rules_print(struct cli *cli, const struct rules *r,
-		 const schema_bytes_array *ruled_by, const schema_bytes *path)
+static void print_kept(struct cli *cli, const struct stat_reply *stat)
 {
+	char keeps[32];
+
+	text_size(keeps, sizeof(keeps), stat->pin_keeps);
+	fprintf(cli->out, "%-12sup to %s of the cache", "kept:", keeps);
+	if (stat->pin_sharing)
+		fprintf(cli->out, ", shared with %u other %s",
+			stat->pin_sharing,
+			stat->pin_sharing == 1 ? "pin" : "pins");
+	fputs(stat->pin_count == PIN_COUNTING ? " (still counting)\n" : "\n",
+	      cli->out);
+}
+
+void rules_print(struct cli *cli, const struct stat_reply *stat)
+{
+	const struct rules *r = &stat->rules;
+	const schema_bytes_array *ruled_by = &stat->ruled_by;
+	const schema_bytes *path = &stat->path;
 	char text[40];
 
 	if (r->pinned || r->partial) {
@@ -60,6 +76,8 @@ void rules_print(struct cli *cli, const struct rules *r,
 		print_tiers(cli, r->tiers);
 		end_rule(cli, ruled_by, RULE_PIN, path);
 	}
+	if (stat->pin_count != PIN_UNCOUNTED)
+		print_kept(cli, stat);
 	if (rules_have_replicas(r)) {
 		fprintf(cli->out, "%-12s", "copies:");
 		if (r->never)

@@ -6,10 +6,8 @@
 #include "cli/cli.h"
 #include "show/entry.h"
 
-/* Prints one line for each policy that applies to `path`.  `ruled_by` holds, by
- * enum rule_kind, the path on which each was set. */
-void rules_print(struct cli *cli, const struct rules *r,
-		 const schema_bytes_array *ruled_by, const schema_bytes *path);
+/* Prints one line for each policy that applies to the entry. */
+void rules_print(struct cli *cli, const struct stat_reply *stat);
 
 /* Returns the bit in rules.tiers for "memory", "ssd" or "hdd", or for Alluxio's
  * "MEM", "SSD" or "HDD".  Returns 0 for any other name. */

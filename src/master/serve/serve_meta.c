@@ -503,6 +503,9 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 	reply.complete_ms = restored_has(tree(t), v->id) ? 0 : v->complete_ms;
 	reply.rules = rules_of(t, v);
 	reply.ruled_by = ruled_by(t, v, &by);
+	if (reply.rules.partial)
+		partial_pins_describe(&t->partial_pins, t->o.loop, t->o.journal,
+				      &t->workers, v->id, &reply);
 	rpc_reply(call, &reply);
 }
 

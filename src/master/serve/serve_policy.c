@@ -69,9 +69,9 @@ static void reply_with_rules(const struct rule_op *op, uint64_t id)
 	if (id && namespace_rules(tree(op), id, &reply.rules))
 		reply.rules = (struct rules){ 0 };
 	if (op->is_partial) {
-		reply.needs = op->space.below;
-		reply.keeps = pin_space_keeps(&op->space);
-		reply.sharing = op->space.partial_pins;
+		reply.needs = op->space.sums.below;
+		reply.keeps = pin_keeps(&op->space.sums, op->space.capacity);
+		reply.sharing = op->space.sums.partial_pins;
 	}
 	if (req->given & GIVEN_PIN)
 		reply.n_exceptions = namespace_pins_below(
@@ -128,34 +128,50 @@ static void submit_rule(struct rule_op *op)
 	journal_submit(t->o.journal, &r, &op->journal, on_rule_set);
 }
 
+static void reject_large_pin(const struct rule_op *op)
+{
+	const struct pin_space *space = &op->space;
+	char below[32], pinned[32], has[32];
+
+	text_size(below, sizeof(below), space->sums.below);
+	text_size(pinned, sizeof(pinned), space->sums.pinned);
+	text_size(has, sizeof(has), space->capacity.usable);
+	rpc_fail(op->call, -ENOSPC,
+		 "not enough cache space: the pin needs %s, %s are already "
+		 "pinned, and the workers have %s%s; %s",
+		 below, pinned, has, space->tiers ? " in these tiers" : "",
+		 space->capacity.total
+			 ? "to pin a part, finalize the upgrade with "
+			   "`acached admin upgrade finalize`"
+			 : "name other tiers, or add cache space");
+}
+
 /* A pin that does not fit becomes partial, which needs FORMAT_0_10.  Without
- * workers the capacity is unknown, and the pin is whole. */
+ * workers the capacity is unknown, and the pin is whole whatever its size. */
 static void on_space_measured(struct pin_space *space)
 {
 	struct rule_op *op = container_of(space, struct rule_op, space);
 	const struct workers *w = &op->term->workers;
-	char below[32], pinned[32], has[32];
+	const bool has_workers = w->n_live || pin_capacity(w, 0).total;
 
 	space->capacity = pin_capacity(w, space->tiers);
-	op->is_partial = (w->n_live || pin_capacity(w, 0)) &&
-			 space->below + space->pinned > space->capacity;
-	/* Tiers that no worker has can keep nothing. */
-	if (!op->is_partial ||
-	    (space->capacity && namespace_has_format(tree(op), FORMAT_0_10))) {
+	op->is_partial =
+		has_workers && !pin_fits(&space->sums, space->capacity);
+	if (has_workers && space->err.code) {
+		rpc_fail(op->call, space->err.code,
+			 "cannot tell whether the pin fits, so no pin was "
+			 "changed; pin again when the storage can be listed: "
+			 "%s",
+			 space->err.msg);
+	} else if (op->is_partial &&
+		   /* Tiers that no worker has can keep nothing. */
+		   (!space->capacity.total ||
+		    !namespace_has_format(tree(op), FORMAT_0_10))) {
+		reject_large_pin(op);
+	} else {
 		submit_rule(op);
 		return;
 	}
-	text_size(below, sizeof(below), space->below);
-	text_size(pinned, sizeof(pinned), space->pinned);
-	text_size(has, sizeof(has), space->capacity);
-	rpc_fail(op->call, -ENOSPC,
-		 "not enough cache space: the pin needs %s, %s are already "
-		 "pinned, and the "
-		 "workers have %s%s; %s",
-		 below, pinned, has, space->tiers ? " in these tiers" : "",
-		 space->capacity ? "to pin a part, finalize the upgrade with "
-				   "`acached admin upgrade finalize`"
-				 : "name other tiers, or add cache space");
 	free(op);
 }
 

@@ -479,6 +479,7 @@ void term_free(struct term *t)
 	page_demand_close(&t->page_demand);
 	lock_keeper_close(&t->locks);
 	policy_updater_close(&t->policy_updater);
+	partial_pins_close(&t->partial_pins);
 	mount_sums_close(&t->mount_sums);
 	upload_progress_close(&t->upload_progress);
 	persister_close(&t->persister);

@@ -22,7 +22,7 @@
 #include "master/objects/objects.h"
 #include "master/persist/persister.h"
 #include "master/policy/expiry.h"
-#include "master/policy/pin_space.h"
+#include "master/policy/partial_pins.h"
 #include "master/retention/inode_reclaimer.h"
 #include "master/retention/retention.h"
 #include "master/state/departures.h"
@@ -88,6 +88,7 @@ struct term {
 	struct upload_progress upload_progress;
 	struct expiry expiry;
 	struct pin_estimate pin_estimate;
+	struct partial_pins partial_pins;
 	struct duplicates duplicates;
 	struct load_dispatcher dispatcher;
 	struct jobs jobs;

@@ -182,7 +182,7 @@ def test_a_pin_of_more_than_fits_keeps_a_part(c, workdir):
     with open(workdir + "/more/large", "wb") as f:
         f.truncate(100 << 20)
     c.fs("mount", "/l", "file://" + workdir + "/more")
-    assert "up to 42.67MB of its 100.00MB" in c.fs("pin", "/l/large").stdout
+    assert "up to 42.67MB of its 100.01MB" in c.fs("pin", "/l/large").stdout
     assert rules(c, "/l/large")["pin"]["partial"]
     assert "pinned:     in part" in c.fs("stat", "/l/large").stdout
     assert "large" in c.fs("ls", "-p", "/l").stdout

@@ -10,6 +10,11 @@
 
 #define MINUTE 60
 #define GIB    (UINT64_C(1) << 30)
+#define MIB    (UINT64_C(1) << 20)
+
+/* Cache space has some overhead, for files and for cache directories. */
+#define assert_near(got, bytes) \
+	assert_in_range(got, (bytes) - 3 * MIB, (bytes) + 3 * MIB)
 
 static struct rules told;          /* the policy in the last reply */
 static struct set_rule_reply last; /* that reply, without its paths */
@@ -317,8 +322,9 @@ static void pin_most_of_the_cache(void)
 static void a_pin_that_does_not_fit_keeps_a_part(void **)
 {
 	pin_most_of_the_cache();
-	assert_int_equal(pin_part("/data/more"), GIB / 2);
-	assert_int_equal(last.needs, GIB);
+	pin_part("/data/more");
+	assert_near(last.keeps, GIB / 2);
+	assert_near(last.needs, GIB);
 	assert_int_equal(free_path("/data/more", false), -EBUSY);
 	pin_whole("/data/large"); /* A partial pin yields. */
 	assert_int_equal(pin("/data/large/a", false), 0);
@@ -331,7 +337,8 @@ static void a_pin_that_does_not_fit_keeps_a_part(void **)
 	assert_int_equal(say("/data/large", GIVEN_QUOTA,
 			     (struct rules){ .quota = 7 }, 0),
 			 0);
-	assert_int_equal(pin_part("/data"), GIB + 3000 + 7);
+	pin_part("/data");
+	assert_near(last.keeps, GIB);
 	assert_int_equal(pin("/data/more", false), 0);
 	pin_whole("/data"); /* An exclusion needs no space. */
 	assert_int_equal(last.n_exceptions, 1);
@@ -364,7 +371,83 @@ static void a_pin_is_measured_across_a_change(void **)
 	assert_int_equal(last.needs, 0);
 	fake_ufs_hold(f.bucket, false);
 	sim_run(f.loop, SECOND_MS);
-	assert_int_equal(last.needs, 2 * GIB);
+	assert_near(last.needs, 2 * GIB);
+}
+
+static void a_failed_listing_leaves_the_pin_as_it_was(void **)
+{
+	pin_most_of_the_cache();
+	pin_part("/data/more");
+	fake_ufs_put(f.bucket, "more/new/d", 1);
+	stat_path("/data/more/new", true);
+	assert_int_equal(pin("/data/large", false), 0);
+	fake_ufs_fail(f.bucket, 0, 1000, -EACCES);
+	assert_int_equal(pin("/data/more", true), -EACCES);
+	assert_non_null(strstr(f.error, "can be listed: /data/more/new: "));
+	assert_int_equal(say("/data/more", GIVEN_MIN, (struct rules){}, 0), 0);
+	assert_true(told.partial);
+}
+
+static void a_pin_without_workers_needs_no_listing(void **)
+{
+	stat_path("/data/0", false);
+	fake_ufs_fail(f.bucket, 0, 1000, -EACCES);
+	pin_whole("/data/0");
+}
+
+static void a_directory_that_is_gone_does_not_fail_a_pin(void **)
+{
+	worker_register(0);
+	fake_ufs_put(f.bucket, "set/a", 1);
+	fake_ufs_put(f.bucket, "set/gone/b", 1);
+	stat_path("/data/set/gone", false);
+	fake_ufs_remove(f.bucket, "set/gone/b");
+	pin_whole("/data/set");
+}
+
+static struct stat_reply seen; /* without its strings */
+
+static void on_stat(struct rpc_pending *p, int code, const void *reply)
+{
+	if (!code)
+		seen = *(const struct stat_reply *)reply;
+	on_any(p, code, reply);
+}
+
+static enum pin_count stat_pin(const char *path)
+{
+	const struct stat_request req = { .path = bytes(path) };
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_stat);
+	assert_int_equal(await(), 0);
+	return seen.pin_count;
+}
+
+static void stat_says_what_a_partial_pin_keeps_now(void **)
+{
+	fake_ufs_put(f.bucket, "third", GIB);
+	pin_most_of_the_cache();
+	assert_int_equal(stat_pin("/data/large"), PIN_UNCOUNTED);
+	pin_part("/data/more");
+	restart_master();
+	assert_int_equal(stat_pin("/data/more"), PIN_UNCOUNTED);
+	worker_register(0);
+	worker_register(1);
+	assert_int_equal(stat_pin("/data/more/c"), PIN_COUNTED);
+	assert_int_equal(seen.pin_keeps, last.keeps);
+	assert_int_equal(seen.pin_sharing, 0);
+
+	pin_part("/data/third");
+	assert_int_equal(pin("/data/large", false), 0);
+	stat_pin("/data/more");
+	assert_int_equal(seen.pin_keeps, 2 * GIB / 3 * 2);
+	assert_int_equal(seen.pin_sharing, 1);
+	assert_int_equal(
+		say("/data/more", GIVEN_QUOTA, (struct rules){ .quota = 7 }, 0),
+		0);
+	stat_pin("/data/more");
+	assert_int_equal(seen.pin_keeps, 7);
 }
 
 static void a_partial_pin_needs_the_new_format(void **)
@@ -564,6 +647,24 @@ static void a_pin_that_clearly_fits_walks_no_large_one(void **)
 	assert_int_equal(pin_part("/data/1"), 0);
 }
 
+static void a_large_pin_is_counted_in_the_background(void **)
+{
+	pin_files_and_grow_one(10001);
+	sim_run(f.loop, 61 * MINUTE * SECOND_MS); /* The estimate expires. */
+	worker_register(0);
+	worker_register(1);
+	pin_part("/data/0");
+	assert_int_equal(stat_pin("/data/0"), PIN_COUNTING);
+	sim_run(f.loop, 100);
+	assert_int_equal(stat_pin("/data/0"), PIN_COUNTED);
+	assert_int_equal(seen.pin_keeps, 0);
+
+	/* The master stops during the next count. */
+	pin_part("/data/1");
+	assert_int_equal(stat_pin("/data/0"), PIN_COUNTING);
+	assert_int_equal(seen.pin_keeps, 0);
+}
+
 TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
 	  TEST_WITH(small_pins_are_always_measured),
 	  TEST_WITH(a_pin_that_clearly_fits_walks_no_large_one),
@@ -575,6 +676,11 @@ TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
 	  TEST_WITH(pinned_data_is_freed_only_by_force),
 	  TEST_WITH(a_pin_that_does_not_fit_keeps_a_part),
 	  TEST_WITH(a_pin_is_measured_across_a_change),
+	  TEST_WITH(a_failed_listing_leaves_the_pin_as_it_was),
+	  TEST_WITH(a_pin_without_workers_needs_no_listing),
+	  TEST_WITH(a_directory_that_is_gone_does_not_fail_a_pin),
+	  TEST_WITH(stat_says_what_a_partial_pin_keeps_now),
+	  TEST_WITH(a_large_pin_is_counted_in_the_background),
 	  TEST_OLD(a_partial_pin_needs_the_new_format),
 	  TEST_WITH(a_ttl_ends_within_a_minute),
 	  TEST_WITH(a_ttl_that_ended_without_masters_is_ended_by_the_next),
