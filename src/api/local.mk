@@ -73,6 +73,7 @@ libapi_a_SOURCES += %D%/web/history.c %D%/web/history.h
 libapi_a_SOURCES += %D%/web/listing.c %D%/web/listing.h
 libapi_a_SOURCES += %D%/web/usage.c %D%/web/usage.h
 libapi_a_SOURCES += %D%/web/page_graphs.c
+libapi_a_SOURCES += %D%/web/script.c
 libapi_a_SOURCES += %D%/web/service.c
 libapi_a_SOURCES += %D%/web/html.c %D%/web/html.h
 libapi_a_SOURCES += %D%/web/page.c %D%/web/page.h

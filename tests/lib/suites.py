@@ -52,6 +52,7 @@ CI_MODULES = (
     "commands/test_many_entries.py",
     "gateways/test_web_ui_forms.py",
     "gateways/test_web_ui_s3.py",
+    "gateways/test_web_ui_s3_actions.py",
     "jobs/test_run*.py",
     "metadata/test_auto_sync.py",
     "metadata/test_listing_attributes.py",

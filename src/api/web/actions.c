@@ -61,24 +61,81 @@ static void finish_action(struct api_request *req, int code, json_t *members)
 
 /* ---- load ---- */
 
+/* Requests for one path take turns, so that the second of a double click finds
+ * the job of the first. */
+static struct web_request *first_load_of(struct web *web, const char *path)
+{
+	FOR_EACH (struct web_request, r, &web->loads, load_link)
+		if (strcmp(r->base.path, path) == 0)
+			return r;
+	return NULL;
+}
+
+static void on_jobs_listed(struct api_request *req, int code,
+			   const void *reply);
+
+static void finish_load(struct api_request *req, int code, uint64_t job,
+			bool was_running)
+{
+	struct web_request *r = web_request_of(req), *next;
+
+	list_remove(&r->load_link);
+	next = first_load_of(r->web, req->path);
+	if (next)
+		api_request_run(&next->base, client_jobs(0), on_jobs_listed);
+	finish_action(req, code,
+		      code ? NULL
+			   : json_pack("{s:o, s:b}", "id",
+				       text_json_number(job), "was_running",
+				       was_running));
+}
+
 static void on_submitted(struct api_request *req, int code, const void *reply)
 {
 	const struct submit_job_reply *job = reply;
 
-	finish_action(
-		req, code,
-		code ? NULL
-		     : json_pack("{s:o}", "id", text_json_number(job->id)));
+	finish_load(req, code, code ? 0 : job->id, false);
+}
+
+static bool is_loading(const struct job_info *j, const char *path)
+{
+	const schema_str load = { "load", strlen("load") };
+
+	return schema_str_same(&j->kind, &load) && !j->ended_ms &&
+	       !j->load.metadata_only && j->path.len == strlen(path) &&
+	       memcmp(j->path.ptr, path, j->path.len) == 0;
+}
+
+static void on_jobs_listed(struct api_request *req, int code, const void *reply)
+{
+	const struct jobs_reply *all = reply;
+
+	if (code) {
+		finish_load(req, code, 0, false);
+		return;
+	}
+	for (size_t i = 0; i < all->jobs.n; i++) {
+		if (is_loading(&all->jobs.at[i], req->path)) {
+			finish_load(req, 0, all->jobs.at[i].id, true);
+			return;
+		}
+	}
+	api_request_run(req,
+			client_load(&(struct client_load){ .path = req->path,
+							   .sync = true }),
+			on_submitted);
 }
 
 static void load_path(struct api_request *req, int code,
 		      const struct files_found *found)
 {
-	if (accept_path(req, code, found))
-		api_request_run(req,
-				client_load(&(struct client_load){
-					.path = req->path, .sync = true }),
-				on_submitted);
+	struct web_request *r = web_request_of(req);
+
+	if (!accept_path(req, code, found))
+		return;
+	list_push_back(&r->web->loads, &r->load_link);
+	if (first_load_of(r->web, req->path) == r)
+		api_request_run(req, client_jobs(0), on_jobs_listed);
 }
 
 void route_load(struct web_request *r)

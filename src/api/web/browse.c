@@ -17,6 +17,7 @@
 
 #include "api/files/download.h"
 #include "api/files/files.h"
+#include "api/web/html.h"
 #include "api/web/listing.h"
 #include "api/web/snapshot.h"
 #include "api/web/timed_call.h"
@@ -95,19 +96,23 @@ static void on_snapshot(struct web_request *r, json_t *result)
 		web_fail(r, -ETIMEDOUT);
 }
 
+static void put_health(struct web_request *r, const void *reply)
+{
+	json_t *health = health_json(reply);
+
+	web_put_health(r, health);
+	json_decref(health);
+}
+
 /* If the leader does not answer, a page shows why.  A script waits for the
  * leader instead, as other clients do. */
 static void on_health(void *arg, int code, const void *reply,
 		      const struct err *)
 {
 	struct web_request *r = arg;
-	json_t *health;
 
-	if (!code) {
-		health = health_json(reply);
-		web_put_health(r, health);
-		json_decref(health);
-	}
+	if (!code)
+		put_health(r, reply);
 	if (code && r->wants_html)
 		web_snapshot_get(r, on_snapshot);
 	else
@@ -139,12 +144,35 @@ static void on_begins(struct api_request *req)
 	text_close(&encoded);
 }
 
+/* A read only knows that it has timed out.  The cluster's health knows why no
+ * worker can serve it, and has the fix. */
+static void explain_timeout(void *arg, int code, const void *reply,
+			    const struct err *)
+{
+	struct web_request *r = arg;
+	json_t *reason;
+	size_t i;
+
+	if (!code)
+		put_health(r, reply);
+	json_array_foreach (html_get(r->doc, "health.reasons"), i, reason)
+		if (html_is(reason, "fault", "no_worker"))
+			err_set(&r->base.err, -ETIMEDOUT,
+				"cannot download %s: %s; %s", r->base.path,
+				html_string(reason, "text"),
+				html_string(reason, "fix"));
+	web_fail(r, -ETIMEDOUT);
+}
+
 static void on_failed(struct api_request *req, int code)
 {
 	struct web_request *r = web_request_of(req);
 
 	if (code == -ESTALE && ++r->tries < DOWNLOAD_TRIES)
 		route_download(r);
+	else if (code == -ETIMEDOUT)
+		timed_call(req->api, (struct call_target){ 0 }, client_health(),
+			   explain_timeout, r);
 	else
 		web_fail(r, code);
 }

@@ -48,6 +48,18 @@ static void add_header(struct web_page *p, enum page_tab tab)
 	json_decref(user);
 }
 
+/* A reload would move the focus and close an open confirmation. */
+static void add_refresh(struct web_page *p, bool in_place)
+{
+	if (in_place)
+		text_addf(&p->html,
+			  "<script defer src=\"" PAGE_SCRIPT_ASSET
+			  "\" data-seconds=\"%d\"></script>\n<noscript>",
+			  REFRESH_S);
+	text_addf(&p->html, "<meta http-equiv=\"refresh\" content=\"%d\">%s\n",
+		  REFRESH_S, in_place ? "</noscript>" : "");
+}
+
 void page_begin(struct web_page *p, enum page_tab tab, const char *title)
 {
 	page_add(p, "<!DOCTYPE html>\n<html lang=\"en\"><head><meta "
@@ -62,9 +74,7 @@ void page_begin(struct web_page *p, enum page_tab tab, const char *title)
 	/* A refresh removes the notice, and a warning must stay to be read. */
 	p->refreshes &= !p->notice_warns;
 	if (p->refreshes)
-		text_addf(&p->html,
-			  "<meta http-equiv=\"refresh\" content=\"%d\">\n",
-			  REFRESH_S);
+		add_refresh(p, tab == TAB_FILES);
 	page_add(p, "<title>");
 	page_add(p, title);
 	page_add(p, " &middot; acached</title></head><body>\n");
@@ -87,6 +97,11 @@ void page_end(struct web_page *p, const char *json)
 	page_add(p, "</body></html>\n");
 }
 
+const char *page_still(const struct web_page *p)
+{
+	return p->still ? "&amp;still" : "";
+}
+
 /* Paths go into the query of the action URL, because a browser would alter line
  * endings and invalid UTF-8 in a form field. */
 void page_form(struct web_page *p, const json_t *object, const char *action)
@@ -94,8 +109,8 @@ void page_form(struct web_page *p, const json_t *object, const char *action)
 	page_add(p, "<form method=\"post\" action=\"");
 	html(&p->html, object, action);
 	text_addf(&p->html,
-		  "%s\"><input type=\"hidden\" name=\"token\" value=\"%s\">",
-		  p->view ? p->view : "", p->token);
+		  "%s%s\"><input type=\"hidden\" name=\"token\" value=\"%s\">",
+		  p->view ? p->view : "", page_still(p), p->token);
 }
 
 void page_button(struct web_page *p, const json_t *object, const char *action,

@@ -3,7 +3,8 @@
  *
  * Each page is rendered only from a JSON document of the REST API
  * (see acached-json(7)), so scripts can get every number that a page shows.
- * Pages use no JavaScript and no styles other than the shared stylesheet.
+ * Pages use no styles other than the shared stylesheet.  They work without
+ * JavaScript; the only script updates the Files page in place (script.c).
  */
 #pragma once
 
@@ -24,6 +25,7 @@ struct web_page {
 	const char *back, *force;
 	bool retries;
 	bool refreshes; /* the browser reloads it every few seconds */
+	bool still;     /* the user has paused that on the Files page */
 	bool all;       /* do not truncate long tables */
 	struct text html;
 };
@@ -37,6 +39,9 @@ void page_error(struct web_page *p);
  * cookie.  Otherwise Chromium keeps the page in memory in spite of "no-store",
  * and shows the notice again after Back. */
 #define PAGE_NOTICE_ASSET "/notice.css"
+
+#define PAGE_SCRIPT_ASSET "/refresh.js"
+extern const char page_script[];
 
 struct web_asset {
 	const char *path, *type, *text;
@@ -57,6 +62,9 @@ void page_end(struct web_page *p, const char *json);
  * item of an array in p->doc. */
 void page_add(struct web_page *p, const char *template);
 void page_each(struct web_page *p, const char *array, const char *template);
+
+/* Returns the parameter that keeps the page paused after a link, or "". */
+const char *page_still(const struct web_page *p);
 
 /* page_form() opens a form; page_button() writes a complete form with a single
  * button.  `action` is a template that is filled from `object`, and must have a

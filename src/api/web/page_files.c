@@ -7,6 +7,7 @@
 
 #include "api/web/page.h"
 #include "api/web/page_health.h"
+#include "api/web/page_notices.h"
 
 #define LISTING_URL "files?path={entry.path:url}&amp;limit={limit:plain}"
 #define SORTED_URL  LISTING_URL "&amp;sort={sort}&amp;order={order}"
@@ -60,11 +61,20 @@ static void add_free(struct web_page *p, const json_t *e)
 	page_add(p, "</details>\n");
 }
 
-static void add_actions(struct web_page *p, const json_t *e)
+static void add_pause(struct web_page *p)
+{
+	page_add(p, "<a id=\"pause\" href=\"/files?path={entry.path:url}");
+	text_addf(&p->html, "%s%s auto-refresh</a>\n", p->view ? p->view : "",
+		  p->refreshes ? "&amp;still\">Pause" : "\">Resume");
+}
+
+static void add_actions(struct web_page *p, const json_t *e, bool changes)
 {
 	const bool is_file = html_is(e, "type", "file");
 
 	page_add(p, "<div class=\"actions\">");
+	if (changes)
+		add_pause(p);
 	if (is_file)
 		html(&p->html, e,
 		     "<a class=\"button\" "
@@ -167,6 +177,23 @@ static void add_detail_row(struct web_page *p, const json_t *e,
 	page_add(p, "\n");
 }
 
+static void add_kept(struct web_page *p, const json_t *pin)
+{
+	page_add(p, "<tr><th>Kept<td>");
+	if (html_get(pin, "keeps")) {
+		html(&p->html, pin,
+		     "at most {keeps:size} of cache space, since the pin does "
+		     "not fit.");
+		page_pin_sharing(&p->html, pin);
+	} else {
+		page_add(p,
+			 "in part, since the pin does not fit into the cache");
+	}
+	if (html_has(pin, "counting"))
+		page_add(p, " <span class=\"tag\">counting</span>");
+	page_add(p, "\n");
+}
+
 static void add_rules(struct web_page *p, const json_t *e)
 {
 	add_detail_row(
@@ -175,9 +202,8 @@ static void add_rules(struct web_page *p, const json_t *e)
 		"policy on <a "
 		"href=\"/files?path={rules.pin.by:url}\">{rules.pin.by:name}</"
 		"a>");
-	add_detail_row(
-		p, e, "rules.pin.partial",
-		"Kept<td>in part, since the pin does not fit into the cache");
+	if (html_has(e, "rules.pin.partial"))
+		add_kept(p, html_get(e, "rules.pin"));
 	add_detail_row(p, e, "rules.copies",
 		       "Replicas<td>at least {rules.copies.min}, at most "
 		       "{rules.copies.max}");
@@ -269,12 +295,12 @@ static void add_column_heads(struct web_page *p)
 			text_addf(&p->html, " aria-sort=\"%s\"",
 				  descending ? "descending" : "ascending");
 		page_add(p, "><a href=\"/" LISTING_URL);
-		text_addf(&p->html, "&amp;sort=%s&amp;order=%s\">%s%s</a>",
+		text_addf(&p->html, "&amp;sort=%s&amp;order=%s%s\">%s%s</a>",
 			  c->name,
 			  (current ? !descending : c->starts_descending)
 				  ? "desc"
 				  : "asc",
-			  c->title,
+			  page_still(p), c->title,
 			  !current     ? ""
 			  : descending ? "&nbsp;&darr;"
 				       : "&nbsp;&uarr;");
@@ -342,21 +368,29 @@ static void add_directory(struct web_page *p, const json_t *e)
 	page_add(p, "</section>\n");
 }
 
+/* `position` is a template. */
+static void add_page_link(struct web_page *p, const char *attributes,
+			  const char *position, const char *label)
+{
+	text_addf(&p->html, "<a class=\"button\"%s href=\"/", attributes);
+	page_add(p, SORTED_URL);
+	page_add(p, position);
+	text_addf(&p->html, "%s\">%s</a>\n", page_still(p), label);
+}
+
 static void add_paging(struct web_page *p)
 {
 	if (!html_has(p->doc, "after") && !html_has(p->doc, "next"))
 		return;
 	page_add(p, "<p class=\"actions\">");
-	if (html_has(p->doc, "after"))
-		page_add(p,
-			 "<a class=\"button\" href=\"/" SORTED_URL
-			 "\">First page</a>\n"
-			 "<a class=\"button\" rel=\"prev\" href=\"/" SORTED_URL
-			 "&amp;until={after:url}\">Previous page</a>\n");
+	if (html_has(p->doc, "after")) {
+		add_page_link(p, "", "", "First page");
+		add_page_link(p, " rel=\"prev\"", "&amp;until={after:url}",
+			      "Previous page");
+	}
 	if (html_has(p->doc, "next"))
-		page_add(p,
-			 "<a class=\"button\" rel=\"next\" href=\"/" SORTED_URL
-			 "&amp;after={next:url}\">Next page</a>\n");
+		add_page_link(p, " rel=\"next\"", "&amp;after={next:url}",
+			      "Next page");
 	page_add(p, "</p>\n");
 }
 
@@ -368,7 +402,8 @@ static bool is_counting(const struct web_page *p)
 	json_array_foreach (html_get(p->doc, "entries"), i, entry)
 		if (html_has(entry, "usage.counting"))
 			return true;
-	return html_has(p->doc, "entry.usage.counting");
+	return html_has(p->doc, "entry.usage.counting") ||
+	       html_has(p->doc, "entry.rules.pin.counting");
 }
 
 static bool has_running_job(const struct web_page *p)
@@ -394,12 +429,13 @@ static void add_jobs(struct web_page *p)
 void page_files(struct web_page *p)
 {
 	const json_t *e = html_get(p->doc, "entry");
+	const bool changes = is_counting(p) || has_running_job(p);
 
-	p->refreshes = is_counting(p) || has_running_job(p);
+	p->refreshes = changes && !p->still;
 	page_begin(p, TAB_FILES, "{entry.path}");
 	page_add(p, "<div class=\"head\">");
 	add_heading(p);
-	add_actions(p, e);
+	add_actions(p, e, changes);
 	page_add(p, "</div>\n");
 	page_faults(p);
 	add_jobs(p);

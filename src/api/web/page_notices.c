@@ -22,7 +22,10 @@ static void confirm_list(struct text *out, const json_t *items, size_t n,
 
 bool confirm_load(struct text *out, const json_t *doc)
 {
-	html(out, doc, "The load job {id:plain} has started.");
+	html(out, doc,
+	     html_has(doc, "was_running")
+		     ? "The job {id:plain} is already loading this path."
+		     : "The load job {id:plain} has started.");
 	return true;
 }
 
@@ -70,14 +73,34 @@ static bool confirm_exceptions(struct text *out, const json_t *doc,
 	return false;
 }
 
+void page_pin_sharing(struct text *out, const json_t *pin)
+{
+	if (html_has(pin, "sharing"))
+		html(out, pin,
+		     html_count(pin, "sharing") == 1
+			     ? " It shares that space with 1 other pin that "
+			       "does not fit."
+			     : " It shares that space with {sharing} other "
+			       "pins that do not fit.");
+	if (!html_has(pin, "keeps"))
+		text_add(out, " Other pins take the whole cache: unpin one, or "
+			      "add cache space.");
+	else if (html_has(pin, "sharing"))
+		text_add(out,
+			 " The files that are read first stay; <code>acached "
+			 "fs setQuota</code> divides the space.");
+}
+
 bool confirm_pin(struct text *out, const json_t *doc)
 {
 	const bool partial = html_has(doc, "needs");
 
 	html(out, doc,
-	     partial ? "Pinned in part. The path needs {needs:size}, of which "
-		       "the cache keeps at most {keeps:size}."
+	     partial ? "Pinned in part. The path needs {needs:size} of cache "
+		       "space, of which the pin keeps at most {keeps:size}."
 		     : "Pinned. Cached data of this path is kept.");
+	if (partial)
+		page_pin_sharing(out, doc);
 	return confirm_exceptions(out, doc, "Excluded from the pin") &&
 	       !partial;
 }

@@ -15,3 +15,7 @@ bool confirm_unpin(struct text *out, const json_t *doc);
 bool confirm_persist(struct text *out, const json_t *doc);
 bool confirm_cancel(struct text *out, const json_t *doc);
 bool confirm_log_level(struct text *out, const json_t *doc);
+
+/* Says what other pins take from a partial pin, given its "keeps" and
+ * "sharing".  Each sentence starts with a space. */
+void page_pin_sharing(struct text *out, const json_t *pin);

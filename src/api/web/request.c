@@ -106,7 +106,10 @@ static const char *url_with_path(struct web_request *r, const char *page,
 
 const char *web_page_url(struct web_request *r, const char *path)
 {
-	const char *view = view_query(r, ARRAY_SIZE(view_parameters), "&");
+	const char *view = api_request_printf(
+		&r->base, "%s%s",
+		view_query(r, ARRAY_SIZE(view_parameters), "&"),
+		api_request_argument(&r->base, "still") ? "&still" : "");
 
 	return path ? url_with_path(r, "/files", path, strlen(path), view)
 		    : "/";
@@ -156,14 +159,16 @@ const char *web_csrf_token(struct web_request *r)
 void web_add_security_headers(struct web_request *r, bool sandbox)
 {
 	struct api_request *req = &r->base;
+	const bool has_script = r->route && r->route->render == page_files;
 
 	api_response_header(
 		req, "Content-Security-Policy",
 		"default-src 'none'; base-uri 'none'; frame-ancestors "
-		"'none'; %s",
+		"'none'; %s%s",
 		sandbox ? "sandbox"
 			: "style-src 'self'; img-src 'self'; form-action "
-			  "'self'");
+			  "'self'",
+		has_script ? "; script-src 'self'; connect-src 'self'" : "");
 	api_response_header(req, "X-Content-Type-Options", "nosniff");
 	api_response_header(req, "X-Frame-Options", "DENY");
 	api_response_header(req, "Cross-Origin-Resource-Policy", "same-origin");
@@ -202,6 +207,8 @@ static void respond_page(struct web_request *r, unsigned status,
 		.refreshes = (status == 200 || status == 503) &&
 			     r->route->render == page_cluster &&
 			     !api_request_argument(&r->base, "still"),
+		.still = r->route && r->route->render != page_cluster &&
+			 api_request_argument(&r->base, "still"),
 		.all = api_request_argument(&r->base, "all"),
 	};
 

@@ -18,6 +18,7 @@ struct web {
 	struct usage_counter *usage;       /* api/web/usage.h */
 	struct web_notices *notices;       /* api/web/notices.h */
 	unsigned sorts;                    /* listings that are being sorted */
+	struct list loads; /* requests that are about to start a load job */
 };
 
 struct web_request;
@@ -49,6 +50,7 @@ struct web_request {
 	const char *back;  /* the page to return to after a form, or NULL */
 	bool offers_force; /* Its error page has a form that frees pinned files.
 			    */
+	struct list load_link;         /* in web->loads */
 	struct redaction *redaction;   /* state of redact.c */
 	struct process_lookup *lookup; /* state of processes.c */
 };
@@ -69,7 +71,7 @@ bool web_number_parameter(struct web_request *r, const char *name, uint64_t max,
 bool web_is_admin(const struct web_request *r);
 
 /* Returns the URL of the Files page of `path`, or of the Cluster page if `path`
- * is NULL.  It keeps the request's sort order and page. */
+ * is NULL.  It keeps the request's sort order, page and pause. */
 const char *web_page_url(struct web_request *r, const char *path);
 
 /* Sets the document's "health" to what the user may see of `health`. */

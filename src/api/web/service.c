@@ -267,6 +267,7 @@ static void *web_open(struct api *api, const struct http *, struct err *)
 	web->history = web_history_new(api);
 	web->usage = usage_counter_new(api);
 	web->notices = web_notices_new();
+	list_init(&web->loads);
 	return web;
 }
 

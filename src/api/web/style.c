@@ -149,6 +149,7 @@ static const char icon[] =
 const struct web_asset page_assets[] = {
 	{ "/style.css", "text/css", style },
 	{ PAGE_NOTICE_ASSET, "text/css", "" },
+	{ PAGE_SCRIPT_ASSET, "text/javascript", page_script },
 	{ "/icon.svg", "image/svg+xml", icon },
 	{ 0 },
 };

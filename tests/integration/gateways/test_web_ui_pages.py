@@ -162,6 +162,23 @@ def test_forms_work_in_chromium(web, chromium):
     assert web.process("api")["levels"] == {"all": "warn"}
 
 
+def test_a_load_updates_the_page_under_the_focus(web, chromium):
+    def state():
+        return chromium.value(
+            "[window.isSame, document.querySelector('details').open, "
+            "document.activeElement.value]")
+    job = slow_job(web.c)
+    visit(chromium, "/files?path=/s/slow", "#jobs form")
+    chromium.click("summary")
+    chromium.value("(window.isSame = true, "
+                   "document.querySelector('details [type=submit]').focus())")
+    web.post("cancel", id=job)
+    wait_for("the page shows it",
+             lambda: chromium.texts("#jobs .tag") == ["cancelled"], 40)
+    assert state() == [True, True, "Evict this directory from the cache"]
+    assert chromium.texts("#jobs form, #pause") == []
+
+
 def test_a_page_of_another_site_can_neither_frame_nor_post(web,
                                                            started_browser):
     b = started_browser
