@@ -271,6 +271,20 @@ def test_a_process_that_outlives_the_command_is_reported(job):
     assert "process %d has outlived the command" % pid in job.errors
 
 
+@pytest.mark.parametrize("then, status",
+                         [("true", 0), ("echo >data/late", 125)])
+def test_a_process_that_ends_soon_is_awaited(job, then, status):
+    """It ends half a second after the keeper, the task's first child."""
+    task = job.start("""read keeper
+        (while kill -0 $keeper; do sleep 0.1; done; sleep 0.5; %s) >&- 2>&- &
+        """ % then, "-q")
+    children = pathlib.Path(f"/proc/{task.pid}/task/{task.pid}/children")
+    acached.wait_for("the guard", lambda: len(children.read_text().split()) > 1)
+    job.finish(task, status, text=children.read_text().split()[0] + "\n")
+    assert "outlived" not in job.errors
+    assert ("are not in the storage" in job.errors) == bool(status)
+
+
 @pytest.mark.parametrize("storages, options, warnings", [
     ([], ["--read-only"], 0),
     (["--ufs", "source", "in", "--read-only"], [], 1),

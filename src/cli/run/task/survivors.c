@@ -2,11 +2,17 @@
 #include "cli/run/task/survivors.h"
 
 #include <fts.h>
+#include <poll.h>
+#include <signal.h>
 #include <string.h>
+#include <sys/signalfd.h>
 #include <sys/statfs.h>
+#include <unistd.h>
 
+#include "base/amount.h"
 #include "cli/run/processes.h"
 #include "cli/text.h"
+#include "runtime/system/clock.h"
 
 #define FUSE_MAGIC 0x65735546
 
@@ -27,6 +33,30 @@ static bool survivors_have_written(const struct run_storage *s)
 	has_names = fts_read(tree) && fts_children(tree, FTS_NAMEONLY);
 	fts_close(tree);
 	return has_names;
+}
+
+/* Returns false after a timeout, or a signal that asks the task to hurry. */
+static bool survivors_await_signal(int signals, uint64_t end_ms)
+{
+	struct pollfd p = { .fd = signals, .events = POLLIN };
+	const uint64_t ms = excess(end_ms, clock_now_ms());
+	struct signalfd_siginfo info;
+
+	return ms && poll(&p, 1, (int)ms) > 0 &&
+	       read(signals, &info, sizeof(info)) == sizeof(info) &&
+	       (info.ssi_signo == SIGCHLD || info.ssi_signo == SIGWINCH);
+}
+
+void survivors_await(const struct run_options *o, const struct job_guard *guard,
+		     pid_t keeper, int signals)
+{
+	constexpr uint64_t GRACE_MS = 3000;
+	const uint64_t end_ms = clock_now_ms() + GRACE_MS;
+
+	while (o->writable && guard->has_survivors &&
+	       processes_find_child(guard->start_ticks, keeper) &&
+	       survivors_await_signal(signals, end_ms))
+		;
 }
 
 bool survivors_report(struct cli *cli, const struct run_options *o,

@@ -10,6 +10,12 @@
 #include "cli/run/options.h"
 #include "cli/run/task/job_guard.h"
 
+/* Waits for up to 3 s until they have ended, as Python's fork server does soon
+ * after its program.  A signal other than SIGCHLD or SIGWINCH on the signalfd
+ * `signals` ends the wait. */
+void survivors_await(const struct run_options *o, const struct job_guard *guard,
+		     pid_t keeper, int signals);
+
 /* Call it when the task is about to exit.  Returns false if they have already
  * written there.  `keeper` is as in job_guard_reap(). */
 bool survivors_report(struct cli *cli, const struct run_options *o,

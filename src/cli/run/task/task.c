@@ -280,6 +280,9 @@ static int task_run(struct run_task *t)
 	}
 	if (t->persister && kill(t->persister, SIGKILL) == 0)
 		spawn_wait(t->persister);
+	if (t->state != RUN_LEAVING)
+		survivors_await(&t->o, &t->command.guard, t->keeper,
+				t->signal_fd);
 	if (!survivors_report(&t->cli, &t->o, &t->command.guard, t->keeper)) {
 		/* The summary cannot know of this failure. */
 		if (!t->status && !t->keeper_status)
