@@ -54,6 +54,7 @@ libfuse_a_SOURCES += %D%/read/read.c
 libfuse_a_SOURCES += %D%/read/reads.h
 libfuse_a_SOURCES += %D%/read/streams.c %D%/read/streams.h
 libfuse_a_SOURCES += %D%/read/version_check.c %D%/read/version_check.h
+libfuse_a_SOURCES += %D%/session/change_clock.c %D%/session/change_clock.h
 libfuse_a_SOURCES += %D%/session/errors.c %D%/session/errors.h
 libfuse_a_SOURCES += %D%/session/in_flight.c %D%/session/in_flight.h
 libfuse_a_SOURCES += %D%/session/invalidate.c %D%/session/invalidate.h

@@ -68,6 +68,7 @@ libufs_a_SOURCES += %D%/http/key_guess.c %D%/http/key_guess.h
 libufs_a_SOURCES += %D%/http/key_ranges.c %D%/http/key_ranges.h
 libufs_a_SOURCES += %D%/http/login_command.c %D%/http/login_command.h
 libufs_a_SOURCES += %D%/http/login_process.c %D%/http/login_process.h
+libufs_a_SOURCES += %D%/http/outage.c %D%/http/outage.h
 libufs_a_SOURCES += %D%/http/pace.c %D%/http/pace.h
 libufs_a_SOURCES += %D%/http/no_proxy.c %D%/http/no_proxy.h
 libufs_a_SOURCES += %D%/hub/hub_cache.c %D%/hub/hub_cache.h

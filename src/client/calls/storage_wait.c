@@ -3,12 +3,17 @@
 #include "client/calls/storage_wait.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 
+#include "base/wait_clock.h"
 #include "client/internal.h"
+#include "runtime/report/metrics.h"
+#include "runtime/system/clock.h"
 
-struct client_operation storage_wait_request(const struct storage_wait *w,
+struct client_operation storage_wait_request(struct storage_wait *w,
 					     uint64_t id)
 {
+	w->asked_us = clock_now_us();
 	return client_persist((struct client_at){ id, "" }, false, w->since);
 }
 
@@ -32,11 +37,23 @@ static int errno_for_close(uint32_t trouble)
 	}
 }
 
+/* All clients of the process share the metric, on any thread. */
+static void storage_wait_count(const struct storage_wait *w)
+{
+	static _Atomic uint64_t ended_us;
+	const uint64_t now_us = clock_now_us();
+	struct wait_clock clock = { atomic_exchange(&ended_us, now_us) };
+
+	metric_add(METRIC_close_wait_us,
+		   wait_clock_note(&clock, w->asked_us, now_us));
+}
+
 int storage_wait_check(const struct client *c, struct storage_wait *w, int code,
 		       const struct persist_reply *r, struct err *err)
 {
 	const uint64_t now_ms = loop_now_ms(c->loop) + 1;
 
+	storage_wait_count(w);
 	if (code == -ESTALE || code == -ENOENT || (!code && r->done))
 		return 0;
 	if (code)

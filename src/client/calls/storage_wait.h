@@ -13,11 +13,12 @@
 /* Initialize to zero. */
 struct storage_wait {
 	uint64_t since;
+	uint64_t asked_us;         /* when the latest poll began */
 	uint64_t failing_since_ms; /* when the storage began to fail, or 0 */
 };
 
 /* `id` is the id of any version of the file. */
-struct client_operation storage_wait_request(const struct storage_wait *w,
+struct client_operation storage_wait_request(struct storage_wait *w,
 					     uint64_t id);
 
 /*

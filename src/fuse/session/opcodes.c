@@ -76,6 +76,13 @@ bool opcode_is_write(const struct fuse_in_header *head)
 	}
 }
 
+bool opcode_is_change(const struct fuse_in_header *head)
+{
+	return opcode_is_write(head) || head->opcode == FUSE_FSYNC ||
+	       head->opcode == FUSE_FSYNCDIR ||
+	       (head->opcode == FUSE_OPEN && !opcode_commutes(head));
+}
+
 bool opcode_commutes(const struct fuse_in_header *head)
 {
 	const union {

@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
+#include "fuse/session/change_clock.h"
 #include "fuse/session/in_flight.h"
 #include "fuse/session/memory_file.h"
 #include "fuse/session/opcodes.h"
@@ -108,6 +109,7 @@ struct session {
 	uint64_t inherited; /* no later request has had a change before us */
 	atomic_uint in_flight;
 	_Atomic uint64_t busy_since_us; /* when `in_flight` last left 0 */
+	struct change_clock changes;
 };
 
 /* A reply that a receiver has deferred. */
@@ -392,6 +394,7 @@ static void reply_note_sent(struct session *s,
 				 head->unique);
 	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
 		metric_add(METRIC_upcall_errors, 1);
+	change_clock_end(&s->changes, head->unique);
 	if (atomic_fetch_sub(&s->in_flight, 1) == 1) {
 		metric_observe_us(METRIC_fuse_busy_us, busy_us);
 		metric_set(METRIC_upcalls_in_flight, session_in_flight(s));
@@ -568,6 +571,11 @@ static void process(struct session *s, void *request, size_t len)
 {
 	const struct fuse_in_header *head = head_of(request);
 
+	if (s->o.writable && !received &&
+	    (head->opcode == FUSE_FLUSH
+		     ? !s->o.is_at_rest(s->o.owner, head->nodeid)
+		     : opcode_is_change(head)))
+		change_clock_begin(&s->changes, head);
 	if (head->opcode == FUSE_INIT)
 		keep_init(s, request, len);
 	if (head->opcode == FUSE_NOTIFY_REPLY)
@@ -855,6 +863,7 @@ int session_new(struct session **out, struct loop *loop,
 	s->o = *o;
 	s->has_direct_fixes = !kernel_is_before(6, 9);
 	mutex_init(&s->logging);
+	change_clock_init(&s->changes);
 	rv = map_memory(s, err);
 	if (!rv)
 		rv = open_fuse(s, err);

@@ -189,6 +189,16 @@
 	M(MICROS, ufs_throttled_us, "acached_ufs_throttled_seconds_total", "", \
 	  "Time in which a storage served some requests and refused others "   \
 	  "as too many, summed over all mounts.")                              \
+	M(MICROS, outage_awaited_us, "acached_ufs_outage_seconds_total",       \
+	  "requests=\"awaited\"",                                              \
+	  "Time in which requests failed or waited for a retry, or in which "  \
+	  "a storage stayed silent for 5 s or more, summed over all mounts. "  \
+	  "awaited: reads of file data that a program waited for.")            \
+	M(MICROS, outage_other_us, "acached_ufs_outage_seconds_total",         \
+	  "requests=\"other\"", "")                                            \
+	M(GAUGE, ufs_least_us, "acached_ufs_least_latency_microseconds", "",   \
+	  "The shortest time in which a storage has served a request of this " \
+	  "process, or 0.")                                                    \
 	M(COUNTER, copies_made, "acached_copies_total", "change=\"made\"",     \
 	  "Extra replicas of hot blocks whose home is this worker. made: "     \
 	  "created; spared: no longer needed, and so evicted first.")          \
@@ -230,9 +240,27 @@
 	  "worker for a storage.")                                             \
 	M(MICROS, unforeseen_us, "acached_unforeseen_wait_seconds_total", "",  \
 	  "The same for reads that no read-ahead, preload or prefetch list "   \
-	  "had anticipated.")                                                  \
+	  "had anticipated. A wait of over 2 s has another cause, and does "   \
+	  "not count.")                                                        \
 	M(COUNTER, unforeseen_reads, "acached_unforeseen_reads_total", "",     \
 	  "The number of those reads.")                                        \
+	M(MICROS, transfer_us, "acached_transfer_wait_seconds_total", "",      \
+	  "The part of the wait for storages that was due to their "           \
+	  "throughput, and not to their latency.")                             \
+	M(MICROS, fetching_us, "acached_fetching_seconds_total", "",           \
+	  "Time in which this worker was fetching at least one range of "      \
+	  "its own blocks.")                                                   \
+	M(COUNTER, fetched_ahead, "acached_fetched_ahead_bytes_total", "",     \
+	  "Bytes that this worker has fetched from storages before a read "    \
+	  "asked for them: for read-ahead, prefetch lists, preloads and "      \
+	  "loads.")                                                            \
+	M(MICROS, close_wait_us, "acached_upload_wait_seconds_total",          \
+	  "cause=\"write_through\"",                                           \
+	  "Time in which at least one change waited for uploads. "             \
+	  "write_through: for its own; space: for others to free cache "       \
+	  "space.")                                                            \
+	M(MICROS, space_wait_us, "acached_upload_wait_seconds_total",          \
+	  "cause=\"space\"", "")                                               \
 	M(COUNTER, pool_read_bytes, "acached_pool_read_bytes_total", "",       \
 	  "Bytes that the worker of acached run has taken from the caches of " \
 	  "other jobs.")                                                       \
@@ -682,6 +710,13 @@
 	  "that the mountpoint has not written to.")                           \
 	M(MICROS, missing_us, "acached_fuse_missing_names_seconds_total", "",  \
 	  "Time in which at least one of those lookups was unanswered.")       \
+	M(COUNTER, fuse_changes, "acached_fuse_changes_total", "",             \
+	  "FUSE requests that change files or directories, or that close or "  \
+	  "sync a changed file.")                                              \
+	M(MICROS, fuse_changes_us, "acached_fuse_changes_seconds_total", "",   \
+	  "Time in which at least one of those requests was unanswered.")      \
+	M(COUNTER, fuse_written, "acached_fuse_written_bytes_total", "",       \
+	  "Bytes that the kernel has sent in write requests.")                 \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
 	M(GAUGE, leader_waits, "acached_fuse_leader_waits", "",                \

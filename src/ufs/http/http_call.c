@@ -796,6 +796,7 @@ void http_call_retry(struct http_call *c)
 	if (c->throttled && http_call_take_refusal(c))
 		return;
 	if (http_call_is_exhausted(c)) {
+		http_client_note_failure(s->client, &c->req, c->queued_ms, 0);
 		/* Its owner repeats it, after checking its condition again. */
 		if (c->max_attempts == 1 && c->refusals != &c->own_refusals) {
 			metric_add(METRIC_ufs_retries, 1);
@@ -808,6 +809,7 @@ void http_call_retry(struct http_call *c)
 	}
 	delay = http_backoff_ms(&s->random, c->attempt,
 				c->req.answer.retry_after_s);
+	http_client_note_failure(s->client, &c->req, c->queued_ms, delay);
 	metric_add(METRIC_ufs_retries, 1);
 	warn_retry(c, delay);
 	loop_timer_start(s->loop, &c->timer, delay, on_delay_over);

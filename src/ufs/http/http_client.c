@@ -241,6 +241,15 @@ static enum pace_outcome outcome_for_pace(const struct http_req *r, int rv,
 	return PACE_OTHER;
 }
 
+static void note_latency(uint64_t ms)
+{
+	const uint64_t us = most(ms * 1000, 1);
+
+	if (!metric_value(METRIC_ufs_least_us) ||
+	    us < metric_value(METRIC_ufs_least_us))
+		metric_set(METRIC_ufs_least_us, us);
+}
+
 /* Another may have its slot; and what it says of how many there may be. */
 static void release_slot(struct http_client *c, struct http_req *r, int rv)
 {
@@ -268,6 +277,8 @@ static void release_slot(struct http_client *c, struct http_req *r, int rv)
 		o.what = HTTP_ANSWERED;
 	if (o.what == HTTP_ANSWERED)
 		o.wait_us = http_handle_wait_us(r->handle);
+	if (c->is_billed && o.for_pace == PACE_SERVED)
+		note_latency(excess(loop_now_ms(c->loop), r->sent_ms));
 	http_slots_release(&c->slots, r, &o);
 }
 
@@ -538,6 +549,20 @@ static bool is_stalled(const struct http_client *c, const struct http_req *r,
 	return now - r->moved_ms >= silence_limit_ms(c, r);
 }
 
+static void http_note_silence(struct http_client *c, uint64_t now_ms)
+{
+	struct outage *outage = http_slots_lock_outage(&c->slots);
+
+	FOR_EACH (struct http_req, r, &c->active, link)
+		if (r->answer.status || r->uploaded)
+			outage_note_data(outage, r->moved_ms);
+	FOR_EACH (struct http_req, r, &c->active, link)
+		if (!r->paused)
+			outage_note_silence(outage, http_is_awaited_read(r),
+					    silent_since_ms(r), now_ms);
+	http_slots_unlock_outage(&c->slots);
+}
+
 /* Ends what has been silent for too long.  That it was not looked at, because
  * this thread did not run, is no silence. */
 static void on_tick(struct timer *t)
@@ -563,6 +588,8 @@ static void on_tick(struct timer *t)
 		list_remove(link);
 		list_push_back(&c->ended, link);
 	}
+	if (c->is_billed)
+		http_note_silence(c, now);
 	http_find_waiting(c, now);
 	http_yield_connections(c, NULL);
 	c->busy++;
@@ -616,6 +643,21 @@ uint64_t http_client_served(struct http_client *c)
 void http_client_note_hold(struct http_client *c)
 {
 	http_slots_note_hold(&c->slots);
+}
+
+void http_client_note_failure(struct http_client *c, const struct http_req *r,
+			      uint64_t queued_ms, unsigned delay_ms)
+{
+	/* The part of a body that has arrived was not in vain. */
+	const uint64_t since_ms =
+		r->answer.status / 100 == 2 ? r->moved_ms : r->sent_ms;
+
+	if (!c->is_billed)
+		return;
+	outage_note_failure(http_slots_lock_outage(&c->slots),
+			    http_is_awaited_read(r), most(since_ms, queued_ms),
+			    loop_now_ms(c->loop) + delay_ms);
+	http_slots_unlock_outage(&c->slots);
 }
 
 bool http_client_is_paced(struct http_client *c)

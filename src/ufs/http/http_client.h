@@ -188,6 +188,10 @@ uint64_t http_client_served(struct http_client *c);
 /* A driver calls this each second while it holds a request back, because the
  * storage has asked for that.  The time is reported as throttling. */
 void http_client_note_hold(struct http_client *c);
+/* The attempt that was submitted at `queued_ms` has failed, and the next one
+ * follows in `delay_ms`, if any.  The time is reported as an outage. */
+void http_client_note_failure(struct http_client *c, const struct http_req *r,
+			      uint64_t queued_ms, unsigned delay_ms);
 /* Whether requests are spaced in time, because the storage throttles. */
 bool http_client_is_paced(struct http_client *c);
 

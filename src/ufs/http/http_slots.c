@@ -39,6 +39,7 @@ struct http_slots {
 	struct list alertable; /* of users */
 	struct limit limit;
 	struct backlog backlog;
+	struct outage outage;
 	struct list queue; /* of requests that wait for a slot */
 	unsigned taken;
 	unsigned awaited;     /* of those, by requests with slot.awaited */
@@ -152,17 +153,12 @@ void http_slots_leave(struct http_slots_user *u)
 
 /* ---- the queue ---- */
 
-static bool is_awaited_read(const struct http_req *r)
-{
-	return r->awaited && *r->awaited;
-}
-
 /* Returns whether `r` goes before the queued request, and counts that. */
 static bool queue_overtake(const struct http_req *r, struct http_req *queued)
 {
 	if (r->urgent || queued->urgent)
 		return !queued->urgent;
-	if (is_awaited_read(r) &&
+	if (http_is_awaited_read(r) &&
 	    (queued->upload || (queued->awaited && !*queued->awaited)))
 		return queued->slot.overtaken++ < BACKGROUND_OVERTAKEN_MAX;
 	if (r->background == queued->background)
@@ -185,7 +181,7 @@ void http_slots_queue(struct http_slots_user *u, struct http_req *r,
 			      list_entry(before->prev, struct http_req, link)))
 		before = before->prev;
 	list_push_back(before, &r->link);
-	if (is_awaited_read(r))
+	if (http_is_awaited_read(r))
 		s->search_ms = 0;
 	mutex_unlock(&s->mutex);
 }
@@ -281,7 +277,7 @@ static struct http_req *search_awaited_locked(struct http_slots *s)
 	if (s->now_ms < s->search_ms)
 		return NULL;
 	for (struct list *l = s->queue.next; l != &s->queue; l = l->next)
-		if (is_awaited_read(list_entry(l, struct http_req, link)))
+		if (http_is_awaited_read(list_entry(l, struct http_req, link)))
 			return list_entry(l, struct http_req, link);
 	s->search_ms = s->now_ms + SEARCH_EVERY_MS;
 	return NULL;
@@ -327,7 +323,7 @@ static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 		r->slot.excess = s->taken >= limit;
 		s->taken++;
 		r->slot.granted = true;
-		r->slot.awaited = is_awaited_read(r);
+		r->slot.awaited = http_is_awaited_read(r);
 		s->awaited += r->slot.awaited;
 		list_remove(&r->link);
 		list_push_back(&u->granted, &r->link);
@@ -412,6 +408,17 @@ void http_slots_unlock_backlog(struct http_slots_user *u)
 	mutex_unlock(&u->slots->mutex);
 }
 
+struct outage *http_slots_lock_outage(struct http_slots_user *u)
+{
+	mutex_lock(&u->slots->mutex);
+	return &u->slots->outage;
+}
+
+void http_slots_unlock_outage(struct http_slots_user *u)
+{
+	mutex_unlock(&u->slots->mutex);
+}
+
 uint64_t http_slots_served(struct http_slots_user *u)
 {
 	return u->slots->served;
@@ -445,6 +452,12 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 	s->answered |= o->answered;
 	if (s->now_ms < now_ms)
 		s->now_ms = now_ms;
+	if (o->for_pace == PACE_SERVED)
+		outage_note_data(&s->outage, now_ms);
+	if (r->upload && (o->for_pace == PACE_FAILED ||
+			  (o->for_pace == PACE_SERVED && !r->probe)))
+		outage_note_upload(&s->outage, o->for_pace == PACE_FAILED,
+				   o->sent_ms, now_ms);
 	s->served += o->for_pace == PACE_SERVED && !r->probe;
 	if (o->what == HTTP_THROTTLED && s->served != s->throttled_served)
 		time_throttling_locked(s);

@@ -24,6 +24,7 @@
 
 #include "ufs/http/backlog.h"
 #include "ufs/http/http_client.h"
+#include "ufs/http/outage.h"
 #include "ufs/http/pace.h"
 
 /* One client's access to the slots. */
@@ -87,6 +88,15 @@ void http_slots_release(struct http_slots_user *u, const struct http_req *r,
 /* The clients share one backlog.  Call nothing else here while it is locked. */
 struct backlog *http_slots_lock_backlog(struct http_slots_user *u);
 void http_slots_unlock_backlog(struct http_slots_user *u);
+/* The same for the measurement of outages. */
+struct outage *http_slots_lock_outage(struct http_slots_user *u);
+void http_slots_unlock_outage(struct http_slots_user *u);
+
+/* Whether it is a read of file data that a program waits for. */
+static inline bool http_is_awaited_read(const struct http_req *r)
+{
+	return r->awaited && *r->awaited;
+}
 
 /* These implement the corresponding functions of http_client.h. */
 void http_slots_note_hold(struct http_slots_user *u);

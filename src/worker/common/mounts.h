@@ -50,6 +50,7 @@ struct mount_traffic {
 	struct billing billing;
 	/* A stream is running ahead on trust: see readahead/streams.c. */
 	bool trust_is_spent;
+	uint64_t least_latency_us; /* to the first byte of a fetch, or 0 */
 };
 
 struct open_mounts;

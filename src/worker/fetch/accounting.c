@@ -82,19 +82,83 @@ void accounting_note_read(struct fetcher *fetcher, uint64_t file,
 		f->misses_due -= (int64_t)read->bytes;
 }
 
-void accounting_note_wait(struct fetcher *fetcher, uint64_t began_us,
+void accounting_note_wait(const struct fetch *fetch, uint64_t began_us,
 			  bool is_unforeseen)
 {
+	constexpr uint64_t UNFORESEEN_MAX_US = 2000000;
+	struct fetcher *fetcher = fetch->file->fetcher;
 	const uint64_t now_us = loop_clock_us(fetcher->loop);
 
 	metric_add(METRIC_storage_wait_us,
 		   wait_clock_note(&fetcher->storage_waits, began_us, now_us));
-	if (!is_unforeseen)
+	if (fetch->transfer_us && fetch->awaited)
+		metric_add(METRIC_transfer_us,
+			   wait_clock_note(&fetcher->transfer_waits,
+					   most(began_us, fetch->transfer_us),
+					   now_us));
+	if (!is_unforeseen || now_us - began_us > UNFORESEEN_MAX_US)
 		return;
 	metric_add(METRIC_unforeseen_reads, 1);
 	metric_add(
 		METRIC_unforeseen_us,
 		wait_clock_note(&fetcher->unforeseen_waits, began_us, now_us));
+}
+
+void accounting_note_admission(struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+
+	fetch->admitted_us = loop_clock_us(fetcher->loop);
+	if (fetch->relayed)
+		return;
+	busy_clock_begin(&fetcher->fetching, fetch->admitted_us);
+	fetcher->fetching_bytes += fetch->len;
+}
+
+void accounting_note_landing(const struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+
+	if (fetch->relayed)
+		return;
+	metric_add(METRIC_fetching_us,
+		   busy_clock_end(&fetcher->fetching,
+				  loop_clock_us(fetcher->loop)));
+	fetcher->fetching_bytes -= fetch->len;
+}
+
+/* Whether a first byte that took `us` has probably queued behind other data on
+ * the link.  With little data in flight, latencies vary for other reasons. */
+static bool accounting_has_queued(const struct fetch *fetch, uint64_t us)
+{
+	constexpr uint64_t QUEUE_MIN = 512 << 10;
+	constexpr uint64_t SLOW_BYTES_PER_US = 10;
+	const uint64_t bytes = fetch->file->fetcher->fetching_bytes;
+
+	return fetch->len >= STORAGE_REQUEST_MIN ||
+	       (bytes >= QUEUE_MIN && bytes < us * SLOW_BYTES_PER_US);
+}
+
+/* The latency of a fetch that has queued is that of the quickest response.  It
+ * has a bound, since a proxy may hold a large range until it has all of it. */
+void accounting_note_progress(struct fetch *fetch)
+{
+	if (fetch->transfer_us || !fetch->needs_storage)
+		return;
+
+	struct fetcher *fetcher = fetch->file->fetcher;
+	struct mount_traffic *t =
+		mount_traffic(fetcher->mounts, fetch->file->mount);
+	uint64_t us =
+		most(loop_clock_us(fetcher->loop) - fetch->admitted_us, 1);
+
+	if (fetch->source == SOURCE_UFS &&
+	    (!t->least_latency_us || us < t->least_latency_us))
+		t->least_latency_us = us;
+	if (t->least_latency_us && accounting_has_queued(fetch, us))
+		us = least(us, least(t->least_latency_us,
+				     WAIT_LATENCY_MAX_MS * 1000));
+	fetch->transfer_us = fetch->admitted_us + us;
 }
 
 void accounting_note_arrival(const struct fetch *fetch)
@@ -103,6 +167,8 @@ void accounting_note_arrival(const struct fetch *fetch)
 
 	if (fetch->source == SOURCE_UFS) {
 		metric_add(METRIC_fetched_bytes, fetch_gap(fetch));
+		if (!fetch->is_for_miss)
+			metric_add(METRIC_fetched_ahead, fetch_gap(fetch));
 		mount_counts_add(&f->fetcher->env->mount_counts, f->mount,
 				 MOUNT_FETCHED_BYTES, fetch_gap(fetch));
 	}

@@ -35,9 +35,14 @@ void accounting_note_late_grant(struct fetcher *fetcher, uint64_t file);
 /* A client's `read` call has ended. */
 void accounting_note_read(struct fetcher *fetcher, uint64_t file,
 			  const struct accounted_read *read);
-/* A program's read has waited for the storage from `began_us` until now. */
-void accounting_note_wait(struct fetcher *fetcher, uint64_t began_us,
+/* A client's read has waited for the storage from `began_us` until now. */
+void accounting_note_wait(const struct fetch *fetch, uint64_t began_us,
 			  bool is_unforeseen);
+/* These bracket the time in which a fetch is in flight. */
+void accounting_note_admission(struct fetch *fetch);
+void accounting_note_landing(const struct fetch *fetch);
+/* Some bytes of the fetch have arrived. */
+void accounting_note_progress(struct fetch *fetch);
 void accounting_note_arrival(const struct fetch *fetch);
 /* The store has written or refused the range. */
 void accounting_note_fill(const struct fetch *fetch);

@@ -48,7 +48,11 @@ struct fetch {
 	/* Further requests to a source are cancelled at once. */
 	bool cancelled;
 	uint64_t started_ms;
-	bool complete; /* All bytes have arrived without error. */
+	uint64_t admitted_us; /* when it left FETCH_QUEUED */
+	/* When the storage's latency was over; 0 until the first byte. */
+	uint64_t transfer_us;
+	bool is_for_miss; /* A read that a program waits for has started it. */
+	bool complete;    /* All bytes have arrived without error. */
 
 	char *buf;  /* NULL while the fetch is queued */
 	size_t got; /* bytes of `buf` that have arrived */

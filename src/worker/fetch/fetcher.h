@@ -82,7 +82,9 @@ struct fetcher {
 	struct in_use in_use;
 	struct history history;
 	struct refetches refetches;
-	struct wait_clock storage_waits, unforeseen_waits;
+	struct wait_clock storage_waits, unforeseen_waits, transfer_waits;
+	struct busy_clock fetching;
+	uint64_t fetching_bytes; /* of the fetches that this clock times */
 
 	/* Only readahead/ follows this pointer, and sets `ahead`. */
 	struct readahead *readahead;

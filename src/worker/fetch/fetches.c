@@ -390,6 +390,7 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	fetch->len = (size_t)(fetch->end - fetch->offset);
 	fetch->instead_of = o->instead_of;
 	fetch->awaited = o->awaited;
+	fetch->is_for_miss = o->awaited;
 	fetch->background = o->background;
 	fetch->preload = o->preload;
 	fetch->listed = o->listed;
@@ -485,6 +486,7 @@ static bool begin_admitted(struct fetcher *fetcher)
 			storage_window_begin(fetch_window(fetch),
 					     &fetch->flight, fetch->len,
 					     loop_clock_us(fetcher->loop));
+		accounting_note_admission(fetch);
 		fetch_locate(fetch);
 	}
 	return false;
@@ -531,6 +533,7 @@ static void fetch_land(struct fetch *fetch)
 				   fetch->complete && !fetch->is_untimed &&
 					   fetch->source == SOURCE_UFS,
 				   loop_clock_us(fetcher->loop));
+	accounting_note_landing(fetch);
 	shares_done(&fetcher->fetches.shares, &fetch->share);
 	begin_queued(fetcher);
 	fetcher->fetches.hooks->landed(fetcher);
@@ -559,6 +562,7 @@ static void fetch_progress(struct fetch *fetch, size_t got)
 {
 	assert(fetch->state == FETCH_READING);
 	fetch->got = got;
+	accounting_note_progress(fetch);
 	fetch_wake(fetch, false, 0, NULL);
 }
 
@@ -676,6 +680,7 @@ static void fetch_arrived(struct fetch *fetch)
 	fetch->got = fetch->len;
 	fetch->complete = true;
 	fetch_set_state(fetch, FETCH_ARRIVED);
+	accounting_note_progress(fetch);
 	accounting_note_arrival(fetch);
 	if (fetch->preload && fetch->background)
 		metric_add(METRIC_preloaded_bytes, fetch->len);

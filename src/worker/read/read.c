@@ -147,8 +147,7 @@ static void reader_count_wait(struct read_call *r)
 		r->accounted.wait_us +=
 			loop_clock_us(r->reads->loop) - r->wait_began_us;
 		if (r->caller_role != RPC_WORKER)
-			accounting_note_wait(r->reads->fetcher,
-					     r->wait_began_us,
+			accounting_note_wait(r->awaited, r->wait_began_us,
 					     r->is_unforeseen);
 		r->is_unforeseen = false;
 	}

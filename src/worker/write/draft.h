@@ -67,6 +67,8 @@ void draft_mark_closed(struct drafts *drafts, uint64_t id);
 void draft_run_next(struct worker_draft *d);
 /* Whether the last heartbeats have got no reply. */
 bool drafts_lack_master(const struct drafts *drafts);
+/* A call no longer waits for space. */
+void drafts_end_space_wait(struct drafts *drafts, uint64_t began_ms);
 
 /* draft_pins.c */
 /* A write is about to fail for lack of space.  Returns whether the draft may

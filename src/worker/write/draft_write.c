@@ -624,7 +624,8 @@ void draft_changes_progress(struct drafts *drafts, bool freed)
 
 static void change_stop_waiting(struct draft_change *c)
 {
-	c->draft->drafts->n_awaiting_space -= c->awaiting_space_ms != 0;
+	if (c->awaiting_space_ms)
+		drafts_end_space_wait(c->draft->drafts, c->awaiting_space_ms);
 	c->awaiting_space_ms = 0;
 }
 

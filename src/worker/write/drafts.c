@@ -550,6 +550,14 @@ bool drafts_are_low_on_space(const struct drafts *drafts)
 	return t.percent >= LOW_SPACE_PERCENT || drafts->n_awaiting_space;
 }
 
+void drafts_end_space_wait(struct drafts *drafts, uint64_t began_ms)
+{
+	drafts->n_awaiting_space--;
+	metric_add(METRIC_space_wait_us,
+		   wait_clock_note(&drafts->space_waits, began_ms * 1000,
+				   loop_now_ms(drafts->loop) * 1000));
+}
+
 /* ---- the module ---- */
 
 void drafts_update_metrics(const struct drafts *drafts)

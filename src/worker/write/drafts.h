@@ -60,6 +60,7 @@ struct drafts {
 	struct list awaiting_space; /* struct draft_change */
 	struct timer space_retry;
 	unsigned n_awaiting_space; /* also counts those being retried */
+	struct wait_clock space_waits;
 	uint64_t stuck_ms;  /* since when persisting has freed no space; or 0 */
 	uint64_t lacked_ms; /* when a write last found no space */
 	uint64_t pins_yield_until_ms; /* see draft_pins.c */

@@ -52,8 +52,8 @@ def test_missing_names_and_their_remedy(job: Job, bucket: Any) -> None:
 
 def test_new_files_are_no_missing_names(job: Job, bucket: Any) -> None:
     script = "for i in $(seq 30); do echo >$i; done"
-    assert not cause(job, bucket, script, "-o", "write_type=cache_through",
-                     ms=100)
+    assert cause(job, bucket, script, "-o", "write_type=cache_through",
+                 ms=100) in ("writes", None)
 
 
 def test_one_slow_object_is_no_pattern(job: Job, bucket: Any) -> None:

@@ -16,7 +16,9 @@ def run(cluster, storage, script):
                         'cd "$0"; ' + script, cluster.mountpoint).stderr
     found = re.search(
         r"acached: read (\S+), fetched (\S+) from the storage, and wrote (\S+) "
-        r"to it\nacached: waited (\S+) s to start, (\S+) s for files, and "
+        r"to it\n(?:acached: \S+ was fetched ahead.*\n)?"
+        r"acached: the job ran for \S+ s\n"
+        r"acached: waited (\S+) s to start, (\S+) s for files, and "
         r"(\S+) s to finish\n(?:acached: the job waited mostly .*\n)?\Z", lines)
     assert found, lines
     return found.groups()[:3], [float(s) for s in found.groups()[3:]]

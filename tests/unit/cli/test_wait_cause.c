@@ -19,6 +19,8 @@
 		cause)
 #define MISSES \
 	.storage_ms = 9000, .unforeseen_ms = 8000, .unforeseen_reads = 500
+#define STREAM .storage_ms = 9000, .transfer_ms = 8000
+#define WRITES .changes_ms = 9000, .changes = 500
 #define PROBES .missing_ms = 7000, .missing_names = 500
 
 static void each_cause_is_found(void **)
@@ -28,6 +30,22 @@ static void each_cause_is_found(void **)
 	EXPECT(WAIT_THROTTLING, .throttled_ms = 6000);
 	EXPECT(WAIT_MISSING_NAMES, PROBES);
 	EXPECT(WAIT_UNFORESEEN_READS, MISSES);
+	EXPECT(WAIT_OUTAGE, .storage_ms = 9000, .read_outage_ms = 8000);
+	EXPECT(WAIT_OUTAGE, .lookup_outage_ms = 8000);
+	EXPECT(WAIT_SLOW_LINK, STREAM, .bytes_per_ms = 100000);
+	EXPECT(WAIT_SMALL_WRITES, WRITES);
+	EXPECT(WAIT_LARGE_WRITES, WRITES, .changed_bytes = 400 << 20);
+	EXPECT(WAIT_WRITE_THROUGH, WRITES, .write_through_ms = 8000);
+	EXPECT(WAIT_WRITE_SPACE, WRITES, .space_ms = 8000);
+}
+
+static void an_outage_counts_only_while_the_job_waits_for_it(void **)
+{
+	EXPECT(WAIT_UNFORESEEN_READS, MISSES, .lookup_outage_ms = 9000,
+	       .upload_outage_ms = 9000);
+	EXPECT(WAIT_SMALL_WRITES, WRITES, .lookup_outage_ms = 9000,
+	       .upload_outage_ms = 9000);
+	EXPECT(WAIT_OUTAGE, WRITES, .space_ms = 8000, .upload_outage_ms = 9000);
 }
 
 static void the_root_cause_wins(void **)
@@ -38,11 +56,25 @@ static void the_root_cause_wins(void **)
 	EXPECT(WAIT_UNFORESEEN_READS, MISSES, PROBES);
 	EXPECT(WAIT_UNFORESEEN_READS, MISSES, .disk_ms = 6000);
 	EXPECT(WAIT_SLOW_DISK, MISSES, .disk_ms = 9000);
+	EXPECT(WAIT_OUTAGE, MISSES, .read_outage_ms = 6000);
+	EXPECT(WAIT_OUTAGE, STREAM, .read_outage_ms = 6000);
+	EXPECT(WAIT_OUTAGE, PROBES, .lookup_outage_ms = 6000);
+	EXPECT(WAIT_THROTTLING, .throttled_ms = 6000, .read_outage_ms = 6000);
+	EXPECT(WAIT_SLOW_LINK, MISSES, .transfer_ms = 7000,
+	       .bytes_per_ms = 4000);
+	EXPECT(WAIT_UNFORESEEN_READS, MISSES, .transfer_ms = 7000,
+	       .bytes_per_ms = 80000);
+	EXPECT(WAIT_SLOW_DISK, STREAM, .disk_ms = 6000);
+	EXPECT(WAIT_SLOW_DISK, WRITES, .disk_ms = 6000);
 }
 
 static void doubt_gives_no_cause(void **)
 {
 	EXPECT(WAIT_UNKNOWN, .storage_ms = 10000);
+	EXPECT(WAIT_UNKNOWN, MISSES, .read_outage_ms = 4000);
+	EXPECT(WAIT_UNKNOWN, STREAM, .bytes_per_ms = 900000);
+	EXPECT(WAIT_UNKNOWN, STREAM, .latency_ms = 1000);
+	EXPECT(WAIT_UNKNOWN, .changes_ms = 9000, .changes = 2);
 	EXPECT(WAIT_UNKNOWN, .storage_ms = 4000, .overflow_bytes = 900);
 	EXPECT(WAIT_UNKNOWN, MISSES, .refetched_bytes = 500);
 	EXPECT(WAIT_UNKNOWN, .missing_ms = 9000, .missing_names = 2);
@@ -110,7 +142,42 @@ static void a_cause_needs_the_counts_of_all_nodes(void **)
 	free(line);
 }
 
-TEST_MAIN(TEST(each_cause_is_found), TEST(the_root_cause_wins),
-	  TEST(doubt_gives_no_cause), TEST(a_short_wait_needs_no_cause),
-	  TEST(concurrent_waits_count_once),
+static void the_longest_duration_and_outage_count(void **)
+{
+	const struct summary node = {
+		.wait_ms = 5000,
+		.mountpoints = 1,
+		.counts = { [SUMMARY_NODES] = 1,
+			    [SUMMARY_AHEAD_BYTES] = 100,
+			    [SUMMARY_DURATION_MS] = 7000,
+			    [SUMMARY_READ_OUTAGE_MS] = 4000 },
+	};
+	char *line = summary_encode(&node);
+
+	assert_true(merged_text_has(node, line, "200B was fetched ahead"));
+	assert_true(merged_text_has(node, line, "ran for 7.0 s"));
+	assert_true(merged_text_has(node, line, "about 4 s"));
+	free(line);
+}
+
+static void nodes_may_wait_for_one_worker(void **)
+{
+	struct summary node = {
+		.wait_ms = 5000,
+		.mountpoints = 1,
+		.counts = { [SUMMARY_NODES] = 1, [SUMMARY_READS_MS] = 5000 },
+	};
+	char *line = summary_encode(&node);
+
+	node.counts[SUMMARY_STORAGE_MS] = 5000;
+	node.counts[SUMMARY_TRANSFER_MS] = 4000;
+	assert_true(merged_text_has(node, line, "slow link"));
+	free(line);
+}
+
+TEST_MAIN(TEST(nodes_may_wait_for_one_worker), TEST(each_cause_is_found),
+	  TEST(an_outage_counts_only_while_the_job_waits_for_it),
+	  TEST(the_longest_duration_and_outage_count),
+	  TEST(the_root_cause_wins), TEST(doubt_gives_no_cause),
+	  TEST(a_short_wait_needs_no_cause), TEST(concurrent_waits_count_once),
 	  TEST(a_cause_needs_the_counts_of_all_nodes))

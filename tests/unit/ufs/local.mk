@@ -17,6 +17,7 @@ check_PROGRAMS += \
 	%D%/http/test_key_ranges \
 	%D%/http/test_keys \
 	%D%/http/test_limit \
+	%D%/http/test_outage \
 	%D%/http/test_pace \
 	%D%/hdfs/test_hdfs_response \
 	%D%/hdfs/test_hdfs_config \
@@ -69,6 +70,7 @@ check_PROGRAMS += \
 %C%_http_test_key_ranges_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_limit_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS) -lm
+%C%_http_test_outage_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_pace_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_response_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_config_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -553,6 +553,18 @@ static void keeper_summarize(struct keeper *k, uint64_t start_ms,
 		keeper_warn(k, TEXT_PATH(err.msg));
 }
 
+static bool keeper_has_async_close(const struct keeper *k)
+{
+	for (unsigned i = 0; i < k->o->n_storages; i++) {
+		const struct run_storage *s = &k->o->storages[i];
+
+		if ((s->writable || s->scratch) &&
+		    !strstr(s->mount_options, ",async_close,"))
+			return false;
+	}
+	return true;
+}
+
 static void keeper_run_job(struct keeper *k, struct collector *collector,
 			   uint64_t begin_ms)
 {
@@ -590,7 +602,10 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 	if (started && k->o->s3 && run_s3_read_report(k))
 		keeper_warn(k, k->cli.err.msg);
 	k->summary.scratch = k->scratch;
-	k->summary.job_ms = MIN(excess(end_ms, begin_ms + start_ms),
+	k->summary.counts[SUMMARY_DURATION_MS] =
+		excess(end_ms, begin_ms + start_ms);
+	k->summary.has_async_close = keeper_has_async_close(k);
+	k->summary.job_ms = MIN(k->summary.counts[SUMMARY_DURATION_MS],
 				k->o->is_mount ? MOUNT_BUSY_MS : UINT64_MAX);
 	k->summary.has_no_mountpoint = !k->o->n_storages;
 	disk_watch_conclude(&k->disk_watch, &k->summary);

@@ -23,9 +23,11 @@
 	"acached: these figures are incomplete, because some processes did " \
 	"not report\n"
 
-#define MOSTLY    "the job waited mostly for "
-#define DESTROYED "acached_ufs_destroyed_objects_total"
-#define REFETCHED "acached_refetched_bytes_total"
+#define MOSTLY      "the job waited mostly for "
+#define DESTROYED   "acached_ufs_destroyed_objects_total"
+#define REFETCHED   "acached_refetched_bytes_total"
+#define OUTAGE      "acached_ufs_outage_seconds_total"
+#define UPLOAD_WAIT "acached_upload_wait_seconds_total"
 
 /* In a node's line, it precedes the `counts`. */
 #define COUNTS_MARK '\f'
@@ -44,13 +46,15 @@ static double summary_metric(const char *text, const char *name)
 }
 
 /* Masters and workers both send requests, and so does the gateway.  So
- * these metrics are summed over all roles. */
-static void summary_add_counts(struct summary *s, const char *text)
+ * most of these metrics are summed over all roles. */
+static void summary_add_counts(struct summary *s, const char *role,
+			       const char *text)
 {
 	static const struct {
 		const char *name;
 		double factor;
-	} metrics[SUMMARY_REQUESTS] = {
+		const char *role; /* NULL: all */
+	} metrics[SUMMARY_COUNTS] = {
 		[SUMMARY_DELETED] = { DESTROYED "{by=\"delete\"}", 1 },
 		[SUMMARY_REPLACED] = { DESTROYED "{by=\"replace\"}", 1 },
 		[SUMMARY_STORAGE_MS] = { "acached_storage_wait_seconds_total",
@@ -67,11 +71,37 @@ static void summary_add_counts(struct summary *s, const char *text)
 					    1 },
 		[SUMMARY_REFETCHED_BYTES] = { REFETCHED, 1 },
 		[SUMMARY_OVERFLOW_BYTES] = { REFETCHED "{cause=\"space\"}", 1 },
+		[SUMMARY_AHEAD_BYTES] = { "acached_fetched_ahead_bytes_total",
+					  1 },
+		[SUMMARY_READ_OUTAGE_MS] = { OUTAGE "{requests=\"awaited\"}",
+					     1000 },
+		[SUMMARY_LOOKUP_OUTAGE_MS] = { OUTAGE "{requests=\"other\"}",
+					       1000, "master" },
+		[SUMMARY_UPLOAD_OUTAGE_MS] = { OUTAGE "{requests=\"other\"}",
+					       1000, "worker" },
+		[SUMMARY_TRANSFER_MS] = { "acached_transfer_wait_seconds_total",
+					  1000 },
+		[SUMMARY_FETCHING_MS] = { "acached_fetching_seconds_total",
+					  1000 },
+		[SUMMARY_CHANGES_MS] = { "acached_fuse_changes_seconds_total",
+					 1000 },
+		[SUMMARY_LATENCY_US] = { "acached_ufs_least_latency_"
+					 "microseconds",
+					 1, "master" },
+		[SUMMARY_READS_MS] = { "acached_fuse_read_seconds_sum", 1000 },
+		[SUMMARY_CHANGES] = { "acached_fuse_changes_total", 1 },
+		[SUMMARY_CHANGED_BYTES] = { "acached_fuse_written_bytes_total",
+					    1 },
+		[SUMMARY_WRITE_THROUGH_MS] = { UPLOAD_WAIT
+					       "{cause=\"write_through\"}",
+					       1000 },
+		[SUMMARY_SPACE_MS] = { UPLOAD_WAIT "{cause=\"space\"}", 1000 },
 	};
 	char name[64];
 
 	for (size_t i = 0; i < ARRAY_SIZE(metrics); i++)
-		if (metrics[i].name)
+		if (metrics[i].name &&
+		    (!metrics[i].role || strcmp(metrics[i].role, role) == 0))
 			s->counts[i] +=
 				(uint64_t)(metrics[i].factor *
 					   summary_metric(text,
@@ -106,7 +136,7 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 		summary_metric(text, "acached_ufs_throttled_seconds_total");
 
 	s->throttled_ms = MAX(s->throttled_ms, (uint64_t)(1000 * throttled_s));
-	summary_add_counts(s, text);
+	summary_add_counts(s, role, text);
 	summary_add_bytes(s, role, text);
 	if (strcmp(role, "fuse") == 0) {
 		s->mountpoints++;
@@ -182,8 +212,9 @@ void summary_add_leftovers(struct summary *s, const struct summary *leftovers)
 	s->counts[SUMMARY_REPLACED] += n[SUMMARY_REPLACED];
 	s->counts[SUMMARY_FOR_LEFTOVERS] +=
 		n[SUMMARY_DELETED] + n[SUMMARY_REPLACED];
-	for (size_t i = SUMMARY_REQUESTS; i < SUMMARY_COUNTS; i++)
-		s->counts[i] += n[i];
+	for (int kind = 0; kind < BILLED_KINDS; kind++)
+		s->counts[SUMMARY_REQUESTS + kind] +=
+			n[SUMMARY_REQUESTS + kind];
 }
 
 bool summary_has_open_request(const char *state_dir)
@@ -227,6 +258,13 @@ static void summary_merge_disk(struct slow_disk *d, const char *rest)
 		 (int)(strchrnul(text, COUNTS_MARK) - text), text);
 }
 
+/* An outage holds up every node that needs the same file. */
+static bool summary_takes_highest(size_t count)
+{
+	return count == SUMMARY_STATUS || (count >= SUMMARY_DURATION_MS &&
+					   count <= SUMMARY_UPLOAD_OUTAGE_MS);
+}
+
 void summary_merge(struct summary *s, const char *line)
 {
 	struct summary sum = *s;
@@ -247,11 +285,13 @@ void summary_merge(struct summary *s, const char *line)
 	sum.shared_bytes += strtoull(end, &end, 10);
 	summary_merge_disk(&sum.slow_disk, end);
 	end = strrchr(end, COUNTS_MARK);
-	for (size_t i = 0; end && i < SUMMARY_COUNTS; i++)
-		sum.counts[i] += strtoull(end, &end, 10); /* \f is a space. */
-	sum.counts[SUMMARY_STATUS] =
-		MAX(s->counts[SUMMARY_STATUS],
-		    sum.counts[SUMMARY_STATUS] - s->counts[SUMMARY_STATUS]);
+	for (size_t i = 0; end && i < SUMMARY_COUNTS; i++) {
+		const uint64_t n = strtoull(end, &end, 10); /* \f is a space. */
+
+		sum.counts[i] = summary_takes_highest(i)
+					? most(sum.counts[i], n)
+					: sum.counts[i] + n;
+	}
 	*s = sum;
 }
 
@@ -341,6 +381,18 @@ static void summary_say_bytes(struct text *t, const struct summary *s,
 			  who, read, fetched, persisted);
 }
 
+static void summary_say_ahead(struct text *t, const struct summary *s)
+{
+	char size[32];
+
+	text_size(size, sizeof(size), s->counts[SUMMARY_AHEAD_BYTES]);
+	if (s->counts[SUMMARY_AHEAD_BYTES])
+		text_addf(t,
+			  "acached: %s was fetched ahead, before the job asked "
+			  "for it\n",
+			  size);
+}
+
 static void summary_say_rest(struct text *t, const struct summary *s,
 			     unsigned nodes)
 {
@@ -367,6 +419,19 @@ static void summary_say_rest(struct text *t, const struct summary *s,
 			  s->scratch.files, plural(s->scratch.files), size);
 }
 
+/* If all nodes read the same file, they all wait for one worker at a time.  So
+ * the workers' times add up, as far as the mountpoints have waited for reads.
+ */
+static uint64_t summary_transfer_ms(const struct summary *s, unsigned nodes)
+{
+	const uint64_t *n = s->counts;
+	const uint64_t ms = n[SUMMARY_TRANSFER_MS];
+
+	if (ms <= n[SUMMARY_STORAGE_MS] / 2)
+		return ms / nodes;
+	return most(ms / nodes, least(ms, n[SUMMARY_READS_MS] / nodes));
+}
+
 /* Throttling after the command's end has delayed only the uploads.  Without all
  * reports, the parts of the wait are not comparable. */
 static struct wait_facts summary_facts(const struct summary *s, unsigned nodes,
@@ -389,16 +454,52 @@ static struct wait_facts summary_facts(const struct summary *s, unsigned nodes,
 		.fetched_bytes = s->fetched_bytes,
 		.refetched_bytes = n[SUMMARY_REFETCHED_BYTES],
 		.overflow_bytes = n[SUMMARY_OVERFLOW_BYTES],
+		.read_outage_ms = n[SUMMARY_READ_OUTAGE_MS],
+		.lookup_outage_ms = n[SUMMARY_LOOKUP_OUTAGE_MS],
+		.upload_outage_ms = n[SUMMARY_UPLOAD_OUTAGE_MS],
+		.transfer_ms = summary_transfer_ms(s, nodes),
+		.bytes_per_ms = s->fetched_bytes /
+				most(excess(n[SUMMARY_FETCHING_MS],
+					    n[SUMMARY_READ_OUTAGE_MS]),
+				     1),
+		.latency_ms = n[SUMMARY_LATENCY_US] / 1000,
+		.changes_ms = n[SUMMARY_CHANGES_MS] / nodes,
+		.changes = n[SUMMARY_CHANGES],
+		.changed_bytes = n[SUMMARY_CHANGED_BYTES],
+		.write_through_ms = n[SUMMARY_WRITE_THROUGH_MS] / nodes,
+		.space_ms = n[SUMMARY_SPACE_MS] / nodes,
 	};
+}
+
+static const char *summary_explain_writes(const struct summary *s,
+					  enum wait_cause cause)
+{
+	if (cause == WAIT_WRITE_THROUGH)
+		return "writes that had to reach the storage first; with -o "
+		       "write_type=async_through, they are uploaded in the "
+		       "background";
+	if (cause == WAIT_WRITE_SPACE)
+		return "writes, because the cache was full of files that were "
+		       "not uploaded yet; raise --cache-size, or give a larger "
+		       "disk with --cache-dir";
+	if (cause == WAIT_LARGE_WRITES)
+		return "large writes; write in the background, or give a "
+		       "faster or larger disk with --cache-dir";
+	if (s->has_async_close)
+		return "small writes; write fewer files and larger pieces, or "
+		       "write in more threads";
+	return "small writes; use -o async_close, write fewer files and larger "
+	       "pieces, or write in more threads";
 }
 
 const char *summary_explain(const struct summary *s, unsigned nodes,
 			    uint64_t end_ms, struct text *advice)
 {
 	const struct wait_facts f = summary_facts(s, nodes, end_ms);
+	const enum wait_cause cause = wait_cause_find(&f);
 	char size[32];
 
-	switch (wait_cause_find(&f)) {
+	switch (cause) {
 	case WAIT_SLOW_DISK:
 		text_add(advice, MOSTLY "the cache disk");
 		if (nodes > 1)
@@ -422,6 +523,29 @@ const char *summary_explain(const struct summary *s, unsigned nodes,
 				"provider for a higher request rate, or pack "
 				"small files into larger ones");
 		return "throttling";
+	case WAIT_OUTAGE:
+		text_addf(advice,
+			  MOSTLY "an outage of the storage: requests that "
+				 "failed or got no response cost it about %.0f "
+				 "s; check the storage and the network to it",
+			  (double)wait_cause_outage_ms(&f) / 1000);
+		return "outage";
+	case WAIT_SLOW_LINK:
+		text_addf(advice,
+			  MOSTLY
+			  "a slow link to the storage, which delivered %.*f "
+			  "MB/s%s; fill the cache before the job with `acached "
+			  "fs load`, or run the job closer to the storage",
+			  f.bytes_per_ms < 10000, (double)f.bytes_per_ms / 1000,
+			  nodes > 1 ? " per node" : "");
+		return "slow_link";
+	case WAIT_WRITE_THROUGH:
+	case WAIT_WRITE_SPACE:
+	case WAIT_SMALL_WRITES:
+	case WAIT_LARGE_WRITES:
+		text_addf(advice, MOSTLY "%s",
+			  summary_explain_writes(s, cause));
+		return "writes";
 	case WAIT_MISSING_NAMES:
 		text_addf(advice,
 			  MOSTLY "%" PRIu64
@@ -454,6 +578,9 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 	summary_say_destroyed(&t, s);
 	summary_say_requests(&t, s);
 	summary_say_bytes(&t, s, nodes);
+	summary_say_ahead(&t, s);
+	text_addf(&t, "acached: the job ran for %.1f s\n",
+		  (double)s->counts[SUMMARY_DURATION_MS] / 1000);
 	text_addf(&t, "acached: waited %.1f s to start, ",
 		  (double)start_ms / 1000);
 	if (!s->has_no_mountpoint)

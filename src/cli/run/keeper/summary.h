@@ -42,7 +42,23 @@ enum summary_count {
 	SUMMARY_STATUS,        /* of the commands: the highest, not the sum */
 	SUMMARY_FOR_LEFTOVERS, /* of the deleted and replaced objects */
 	SUMMARY_REQUESTS,      /* and the following, by enum billed_kind */
-	SUMMARY_COUNTS = SUMMARY_REQUESTS + BILLED_KINDS
+	/* Nodes of release 0.10.0 do not send the rest. */
+	SUMMARY_AHEAD_BYTES = SUMMARY_REQUESTS + BILLED_KINDS,
+	SUMMARY_DURATION_MS, /* of the commands: the longest */
+	/* The rest is for wait_cause.h.  Outages are the longest of a node. */
+	SUMMARY_READ_OUTAGE_MS,
+	SUMMARY_LOOKUP_OUTAGE_MS,
+	SUMMARY_UPLOAD_OUTAGE_MS,
+	SUMMARY_TRANSFER_MS,
+	SUMMARY_READS_MS,
+	SUMMARY_FETCHING_MS,
+	SUMMARY_LATENCY_US,
+	SUMMARY_CHANGES_MS,
+	SUMMARY_CHANGES,
+	SUMMARY_CHANGED_BYTES,
+	SUMMARY_WRITE_THROUGH_MS,
+	SUMMARY_SPACE_MS,
+	SUMMARY_COUNTS
 };
 
 /* Initialize to zero. */
@@ -59,7 +75,8 @@ struct summary {
 	uint64_t open_requests; /* that its mountpoints have not answered */
 	struct slow_disk slow_disk;
 	struct scratch_summary scratch; /* Only the master's node has it. */
-	uint64_t job_ms; /* The same.  Waits are compared with it. */
+	uint64_t job_ms;      /* The same.  Waits are compared with it. */
+	bool has_async_close; /* on all writable mountpoints */
 	bool has_no_mountpoint;
 	bool has_gateway; /* It reports before this node's worker. */
 };

@@ -3,7 +3,7 @@
  *
  * A cause must account for more than half of the wait.  Wrong advice is worse
  * than none, so mixed or unmeasured causes give WAIT_UNKNOWN, and so does a
- * storage that is merely slow.
+ * storage that merely has a high latency.
  */
 #pragma once
 
@@ -14,6 +14,12 @@ enum wait_cause {
 	WAIT_SLOW_DISK,
 	WAIT_SMALL_CACHE,
 	WAIT_THROTTLING,
+	WAIT_OUTAGE,
+	WAIT_SLOW_LINK,
+	WAIT_WRITE_THROUGH,
+	WAIT_WRITE_SPACE,
+	WAIT_SMALL_WRITES,
+	WAIT_LARGE_WRITES,
 	WAIT_MISSING_NAMES,
 	WAIT_UNFORESEEN_READS,
 };
@@ -31,6 +37,17 @@ struct wait_facts {
 	uint64_t fetched_bytes;
 	uint64_t refetched_bytes; /* of those, for any reason */
 	uint64_t overflow_bytes;  /* of those, for lack of space */
+	/* The storage failed these requests.  The job need not have waited for
+	 * the lookups and uploads. */
+	uint64_t read_outage_ms, lookup_outage_ms, upload_outage_ms;
+	uint64_t transfer_ms;  /* of storage_ms: not due to latency */
+	uint64_t bytes_per_ms; /* of a node, while it was fetching */
+	uint64_t latency_ms;   /* of the quickest lookup or listing */
+	/* Requests that change, close or sync files, and their data. */
+	uint64_t changes_ms, changes, changed_bytes;
+	uint64_t write_through_ms, space_ms; /* Changes waited for uploads. */
 };
 
+/* The part of the wait that was due to failures or silence of the storage. */
+uint64_t wait_cause_outage_ms(const struct wait_facts *f);
 enum wait_cause wait_cause_find(const struct wait_facts *f);
