@@ -97,7 +97,7 @@ struct entry {
 	bool may_cut;       /* No client has it open. */
 	bool requested;     /* see store_set_requested() */
 	bool is_new;        /* Its first pages may still wait for the index. */
-	bool is_ours;       /* This process has created the file (sharing.c). */
+	bool is_ours;       /* This process has created the backing file. */
 	bool is_damaged;
 	bool ahead; /* as in struct store_req, until it is used */
 	bool pinned, partial, kept, never; /* as in struct store_rules */
@@ -190,6 +190,22 @@ struct disk_streams {
 	_Atomic uint64_t bytes; /* that they read; halved by any other read */
 };
 
+/* What another program has removed from a directory: verify/removals.h. */
+struct removals {
+	/* Protected by store->mutex. */
+	uint64_t files, drafts, noticed_ms, logged_ms;
+	uint64_t unchecked; /* files of the store that the round has left */
+	bool checks_all_drafts, is_unlogged;
+
+	/* The measurer owns these while it is busy, and otherwise the loop. */
+	size_t file_at, draft_at; /* for map_next() */
+	bool awaits_restore;
+	struct {
+		struct log_probe *at;
+		size_t n, capacity;
+	} probes;
+};
+
 enum service {
 	IN_SERVICE,
 	NO_FILLS, /* the disk is full: what is there is still read */
@@ -208,6 +224,8 @@ struct dir {
 	bool in_memory;    /* its file system is */
 	bool reads_direct; /* see medium_suits_direct_reads() */
 	int fd, lock_fd;
+	struct mutex restoring; /* protects `lock_fd`; held over I/O */
+	struct removals removals;
 	uint64_t capacity;
 	unsigned percent; /* of its disk, if the capacity is that; or 0 */
 	struct workpool *pool;
@@ -463,8 +481,8 @@ void dir_resume_fills(struct dir *d);
 void dir_lost(struct dir *d, const struct err *err);
 /* Whether the host lacks descriptors or memory, which is no fault of a disk. */
 bool dir_is_shortage(int code);
-/* The disk has failed with `code`: out of service, unless that is a shortage.
- */
+/* The disk has failed with `code`: out of service, unless that is a shortage or
+ * a missing file. */
 void dir_failed(struct dir *d, int code, const char *doing);
 
 /* free_space.c */
@@ -685,6 +703,8 @@ struct shared_fill {
 
 void sharing_open(struct store *s, const char *path);
 void sharing_close(struct store *s);
+/* The file's one of store->file_mutexes. */
+struct mutex *sharing_mutex(const struct entry *e);
 /* Writes a range of a job's backing file.  -EAGAIN: another job is writing it.
  * -EBADMSG: the file has other bytes, so the entry must be replaced. */
 int sharing_fill(struct entry *e, struct shared_fill *f);
@@ -752,6 +772,12 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	     const struct evictor_ops *policy, struct err *err) MUST_CHECK;
 /* Its drafts are known: what is cached has the rest of the room. */
 void dir_fit(struct dir *d);
+/* Whether its lock and its index are still there. */
+bool dir_has_own_files(struct dir *d);
+/* Creates those again, and the directory itself if it was removed. */
+void dir_restore(struct dir *d);
+/* Like mkdirat(), but restores a removed directory first.  0 or -errno. */
+int dir_make_folder(struct dir *d, const char *name);
 /* No work may be in flight.  Lets its threads end. */
 void dir_close(struct dir *d);
 
@@ -817,7 +843,7 @@ void check_bad(struct entry *e, uint64_t offset);
 /* A read at `offset` has failed with `code`: unless that is a shortage of ours,
  * the file is damaged, or the disk is done for. */
 void check_failed(struct entry *e, int code, uint64_t offset);
-/* Calls dir_failed() if the disk fails reads, is gone or is read-only. */
+/* Calls dir_failed() if the disk fails reads or is read-only. */
 void check_disk(struct dir *d);
 /* All that is present has been compared. */
 void check_passed_locked(struct entry *e);
@@ -826,6 +852,16 @@ void check_passed_locked(struct entry *e);
  * a code, when it is no use to go on. */
 int64_t check_pages(struct entry *e, uint64_t *page, uint64_t budget,
 		    bool direct);
+
+/* removals.c and draft_removals.c: the checks belong to check_disk(). */
+void removals_check(struct dir *d);
+bool removals_is_gone(const struct dir *d, const char *path);
+void removals_note_locked(struct dir *d, uint64_t files, uint64_t drafts);
+/* The backing file is gone.  The caller is a user of the entry. */
+void removals_forget_entry(struct entry *e);
+void draft_removals_check(struct dir *d);
+/* On the loop, while the measurer is not busy. */
+void draft_removals_prepare(struct dir *d);
 
 /* on_demand.c */
 /* A read has verified all pages that this range of an unverified file touches.

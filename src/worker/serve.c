@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
 #include "store/drafts/drafts.h"
+#include "store/verify/removals.h"
 #include "worker/heartbeat/tiers.h"
 #include "worker/state.h"
 
@@ -264,19 +265,22 @@ static void serve_worker_report(void *role, struct rpc_call *call, const void *)
 		{ str_of("bytes of drafts"), drafts.bytes },
 	};
 	struct named_number numbers[ARRAY_SIZE(own) + ARRAY_SIZE(tiers.at)];
-	const schema_str warning = str_of("a cache directory is full or out of "
-					  "service: see the worker's log");
+	schema_str warnings[2];
+	char removals[1024];
 	struct worker_report_reply reply = {
 		.numbers = { numbers, ARRAY_SIZE(own) + tiers.n },
+		.warnings.at = warnings,
 	};
 
 	memcpy(numbers, own, sizeof(own));
 	memcpy(numbers + ARRAY_SIZE(own), tiers.at,
 	       tiers.n * sizeof(tiers.at[0]));
-	if (t.dirs_failed) {
-		reply.warnings.at = &warning;
-		reply.warnings.n = 1;
-	}
+	if (t.dirs_failed)
+		warnings[reply.warnings.n++] =
+			str_of("a cache directory is full or out of service: "
+			       "see the worker's log");
+	if (store_describe_removals(w->env.store, removals, sizeof(removals)))
+		warnings[reply.warnings.n++] = str_of(removals);
 	reply.copies = list_replicas(w, &texts);
 	rpc_reply(call, &reply);
 	free((schema_str *)(uintptr_t)reply.copies.at);

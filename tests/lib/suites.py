@@ -50,6 +50,7 @@ CI_MODULES = (
     "cache/test_loads_in_a_row.py",
     "cache/test_partial_pins.py",
     "commands/test_many_entries.py",
+    "faults/test_emptied_cache.py",
     "gateways/test_web_ui_forms.py",
     "gateways/test_web_ui_s3.py",
     "gateways/test_web_ui_s3_actions.py",

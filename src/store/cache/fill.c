@@ -352,12 +352,13 @@ int entry_make_subdir(struct entry *e)
 	unsigned i = (unsigned)(e->node.id % N_SUBDIRS);
 	const char hex[] = "0123456789abcdef";
 	const char name[3] = { hex[i / 16], hex[i % 16], '\0' };
+	const int rv = dir_make_folder(d, name);
 
-	if (mkdirat(d->fd, name, 0700) < 0)
-		return errno == EEXIST ? 0 : -errno;
+	if (rv)
+		return rv == -EEXIST ? 0 : rv;
 	mutex_lock(&d->store->mutex);
+	d->n_subdirs += !d->has_subdir[i]; /* It may have been removed. */
 	d->has_subdir[i] = true;
-	d->n_subdirs++;
 	mutex_unlock(&d->store->mutex);
 	return 0;
 }
@@ -400,9 +401,25 @@ static int write_data(struct fill *f, int fd)
 	return rv;
 }
 
+/* A backing file is created only once.  If another program removes it, a new
+ * one would have zeros in place of the pages that count as present. */
+static int open_for_fill(struct fill *f)
+{
+	struct entry *e = f->entry;
+
+	if (!f->was_empty)
+		return entry_open_file(e, O_WRONLY);
+	mutex_lock(sharing_mutex(e));
+	const int fd = e->is_ours ? entry_open_file(e, O_WRONLY)
+				  : entry_create_file(e, 0);
+	e->is_ours |= fd >= 0;
+	mutex_unlock(sharing_mutex(e));
+	return fd;
+}
+
 static int write_file(struct fill *f)
 {
-	int fd = entry_create_file(f->entry, 0), rv;
+	int fd = open_for_fill(f), rv;
 
 	if (fd < 0)
 		return fd;
@@ -538,6 +555,8 @@ static ssize_t fill_once(struct store_req *req)
 	sum_pages(&f);
 	atomic_fetch_add(&req->store->disk_traffic, req->len);
 	rv = req->store->shares_disk ? write_shared_file(&f) : write_file(&f);
+	if (rv == -ENOENT && !f.was_empty)
+		removals_forget_entry(f.entry);
 	end(&f, rv);
 	free(f.sums);
 	return rv ? rv : (ssize_t)req->len;
@@ -548,6 +567,8 @@ static ssize_t fill_work(struct task *t)
 	struct store_req *req = container_of(t, struct store_req, task);
 	ssize_t rv = fill_once(req);
 
+	if (rv == -ENOENT) /* The file was removed, and begins anew. */
+		rv = fill_once(req);
 	if (!is_neighbours_fault(req->store, (int)rv))
 		return rv;
 	if (rv == -EBADMSG)

@@ -77,7 +77,7 @@ int store_pool(const struct store *s)
 	return s->pool;
 }
 
-static struct mutex *sharing_mutex(const struct entry *e)
+struct mutex *sharing_mutex(const struct entry *e)
 {
 	struct store *s = e->dir->store;
 
@@ -346,7 +346,7 @@ int sharing_fill(struct entry *e, struct shared_fill *f)
 	mutex_lock(sharing_mutex(e));
 	if (pool_key_is_set(f->key) && !pool_key_is_set(e->key))
 		sharing_set_key(e, f->key);
-	if (f->may_be_first)
+	if (f->may_be_first && !e->is_ours)
 		rv = sharing_fill_first(e, f, true);
 	if (rv == -EALREADY)
 		rv = sharing_fill_first(e, f, false);

@@ -330,7 +330,7 @@ void dir_failed(struct dir *d, int code, const char *doing)
 	struct list gone;
 	struct entry *e;
 
-	if (dir_is_shortage(code))
+	if (dir_is_shortage(code) || code == -ENOENT) /* see removals.h */
 		return;
 	free_space_note_error(d, code);
 	/* Files go for others, there. */

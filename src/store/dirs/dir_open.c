@@ -42,12 +42,12 @@
 #include "runtime/report/log.h"
 
 /* Refuses a directory that another worker uses, by its pid. */
-static int take_lock(struct dir *d, struct err *err)
+static int take_lock(struct dir *d, int dir, struct err *err)
 {
 	char pid[24] = "";
 	ssize_t n;
 
-	d->lock_fd = openat(d->fd, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	d->lock_fd = openat(dir, "lock", O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (d->lock_fd < 0)
 		return err_set(err, -errno, "%s/lock: open: %m", d->path);
 	if (flock(d->lock_fd, LOCK_EX | LOCK_NB) < 0) {
@@ -102,7 +102,95 @@ static int open_path(struct dir *d, struct err *err)
 	d->streams.window = medium_read_ahead(d->fd);
 	if (d->tier == TIER_AUTO)
 		d->tier = medium_tier(d->fd);
-	return take_lock(d, err);
+	return take_lock(d, d->fd, err);
+}
+
+/* The caller holds d->restoring. */
+static bool holds_lock(const struct dir *d)
+{
+	struct stat named, held;
+
+	if (fstatat(d->fd, "lock", &named, 0) < 0)
+		return errno != ENOENT;
+	return d->lock_fd >= 0 &&
+	       (fstat(d->lock_fd, &held) < 0 || named.st_ino == held.st_ino);
+}
+
+bool dir_has_own_files(struct dir *d)
+{
+	mutex_lock(&d->restoring);
+	const bool is_locked = holds_lock(d);
+	mutex_unlock(&d->restoring);
+	return is_locked && !removals_is_gone(d, "index");
+}
+
+/* Opens the successor of a removed directory.  One on another disk could fill
+ * that disk, and one of another user would expose the cache to that user. */
+static int open_successor(const struct dir *d, const struct stat *old)
+{
+	struct stat st;
+
+	if (mkdir(d->path, 0700) < 0 && errno != EEXIST)
+		return errno == ENOENT ? -ENOTDIR : -errno;
+	const int fd = open(d->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return errno == ENOENT ? -ENOTDIR : -errno;
+	if (fstat(fd, &st) == 0 && st.st_dev == old->st_dev &&
+	    (st.st_uid == old->st_uid || st.st_uid == geteuid()))
+		return fd;
+	close(fd);
+	return -EPERM;
+}
+
+/* Other threads use d->fd meanwhile, so it keeps its number. */
+static int restore_lock(struct dir *d)
+{
+	struct err err;
+	struct stat st;
+
+	if (fstat(d->fd, &st) < 0)
+		return -errno;
+	const int fd = st.st_nlink ? d->fd : open_successor(d, &st);
+	if (fd < 0)
+		return fd;
+	if (d->lock_fd >= 0)
+		close(d->lock_fd);
+	int rv = take_lock(d, fd, &err);
+	if (fd == d->fd)
+		return rv;
+	if (!rv && dup3(fd, d->fd, O_CLOEXEC) < 0)
+		rv = -errno;
+	close(fd);
+	set_flags(d);
+	return rv;
+}
+
+void dir_restore(struct dir *d)
+{
+	if (dir_is_out_of_service(d))
+		return;
+	mutex_lock(&d->restoring);
+	const int rv = holds_lock(d) ? 0 : restore_lock(d);
+	mutex_unlock(&d->restoring);
+	if (rv) {
+		dir_failed(d, rv, "restore");
+		return;
+	}
+	mutex_lock(&d->store->mutex);
+	d->rewrite_wanted = true;
+	removals_note_locked(d, 0, 0);
+	mutex_unlock(&d->store->mutex);
+	index_flush(d);
+}
+
+int dir_make_folder(struct dir *d, const char *name)
+{
+	if (mkdirat(d->fd, name, 0700) == 0)
+		return 0;
+	if (errno != ENOENT)
+		return -errno;
+	dir_restore(d);
+	return mkdirat(d->fd, name, 0700) < 0 ? -errno : 0;
 }
 
 /* The entry whose backing file has this name; NULL: nobody's. */
@@ -312,6 +400,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->replicas->spare_memory = &s->spare_history;
 	d->replicas->no_window = true;
 	atomic_init(&d->may_not_wait, true);
+	mutex_init(&d->restoring);
 	list_init(&d->entries);
 	list_init(&d->first_to_go);
 	list_init(&d->kept);
@@ -394,6 +483,8 @@ void dir_close(struct dir *d)
 	map_close(&d->origins);
 	map_close(&d->elsewhere);
 	buffer_close(&d->copied);
+	free(d->removals.probes.at);
+	mutex_close(&d->restoring);
 	d->evictor->ops->destroy(d->evictor);
 	d->replicas->ops->destroy(d->replicas);
 	if (d->lock_fd >= 0)

@@ -339,9 +339,14 @@ static int open_file(const struct log_files *f, bool data, bool is_new)
 
 	draft_log_path(f, data, path);
 	fd = openat(dir, path, flags, 0600);
-	if (fd < 0 && errno == ENOENT && is_new &&
-	    (mkdirat(dir, f->folder->name, 0700) == 0 || errno == EEXIST))
+	if (fd < 0 && errno == ENOENT && is_new) {
+		const int rv = dir_make_folder(f->folder->dir, f->folder->name);
+
+		if (rv && rv != -EEXIST)
+			return rv;
+		atomic_store(&f->folder->entry_synced, false);
 		fd = openat(dir, path, flags, 0600);
+	}
 	return fd < 0 ? -errno : fd;
 }
 

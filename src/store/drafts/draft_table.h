@@ -25,6 +25,7 @@ struct draft_log {
 	uint64_t bytes;   /* on disk, after the last job */
 	bool failed;      /* It accepts no more appends. */
 	bool damaged;     /* Some part of it could not be read. */
+	bool removed;     /* by another program; it is failed and damaged too */
 	bool leaving;     /* Its files are being removed, or already are. */
 	bool loaded;      /* It was written by an earlier process. */
 	bool stays;       /* Leaving must not remove its inherited files. */
@@ -60,6 +61,7 @@ struct draft_table {
 	/* Drafts of other clusters.  Requests may still refer to them. */
 	struct list inactive;
 	uint64_t next_seq;
+	uint64_t n_removed;          /* see store_removed_drafts() */
 	uint64_t memory, max_memory; /* bytes used by the tables */
 	bool warned_memory_only; /* logged that drafts are stored in memory only
 				  */

@@ -508,6 +508,11 @@ static ssize_t job_work(struct task *t)
 		return err_set(&req->err, -ENOSPC,
 			       "%s: the cache directory or its disk is full",
 			       dir);
+	if (rv == -ENOENT || (rv && log->removed))
+		return err_set(&req->err, -EIO,
+			       "%s: another program has removed the file's "
+			       "unpersisted data: write the file again",
+			       dir);
 	/* Report -EIO, since a writer would misinterpret EROFS, ESTALE and
 	 * ENODATA. */
 	return rv ? err_set(&req->err, -EIO, "%s: write: %s%s", dir,

@@ -383,9 +383,12 @@ static ssize_t free_space_work(struct task *t)
 
 void store_measure_disks(struct store *s)
 {
-	for (struct dir *d = s->dirs; d < s->dirs + s->n_dirs; d++)
-		if (d->measurer)
-			dir_start_chore(d->measurer, free_space_work);
+	for (struct dir *d = s->dirs; d < s->dirs + s->n_dirs; d++) {
+		if (!d->measurer || d->measurer->busy)
+			continue;
+		draft_removals_prepare(d);
+		dir_start_chore(d->measurer, free_space_work);
+	}
 }
 
 static const char *free_space_blame(const struct dir *d)

@@ -16,7 +16,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -76,8 +75,9 @@ void check_failed(struct entry *e, int code, uint64_t offset)
 		n = ++d->bad_reads;
 		mutex_unlock(&d->store->mutex);
 	}
-	if (code == -ENOENT || code == -ESTALE ||
-	    (code == -EIO && n <= MAX_BAD_READS))
+	if (code == -ENOENT)
+		removals_forget_entry(e);
+	else if (code == -ESTALE || (code == -EIO && n <= MAX_BAD_READS))
 		check_bad(e, offset);
 	else
 		dir_failed(d, code, "read");
@@ -239,7 +239,6 @@ static bool check_may_be_hiccup(const struct dir *d)
 void check_disk(struct dir *d)
 {
 	const uint64_t now_ms = use_now_ms(d->store);
-	struct stat st;
 	ssize_t n;
 
 	if (!d->store->checks_disks || dir_is_out_of_service(d) ||
@@ -257,8 +256,7 @@ void check_disk(struct dir *d)
 		return;
 	}
 	d->unreadable_ms = 0;
-	if (n == -ENOENT && fstat(d->fd, &st) == 0 && !st.st_nlink)
-		dir_failed(d, -ENOENT, "open");
-	else if (check_is_read_only(d))
+	removals_check(d);
+	if (check_is_read_only(d))
 		dir_failed(d, -EROFS, "write");
 }

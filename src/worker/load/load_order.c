@@ -3,6 +3,7 @@
  * two are batches of one file, of which `copy` wants one block.
  *
  * The call first waits until this worker knows the caller's set of workers.
+ * For a job, the store then confirms that the cached files are still on disk.
  * All its files then start at once (load.c), or in lanes for `preload_files`.
  * The reply is sent when the last has ended, and the index has them all.
  *
@@ -379,15 +380,13 @@ static void order_start(struct load_order *o)
 	order_begin_items(&o->timer);
 }
 
-static void on_order_set(struct peer_set_wait *wait, int, const struct err *)
-{
-	order_start(container_of(wait, struct load_order, set));
-}
-
 static void on_order_cancel(void *owner)
 {
 	struct load_order *o = owner;
 
+	o->is_cancelled = true;
+	if (o->confirm.files)
+		return;
 	list_remove(&o->set.link);
 	loop_timer_stop(&o->timer);
 	o->is_beginning = true; /* so that no file answers the call */
@@ -395,6 +394,37 @@ static void on_order_cancel(void *owner)
 		file_load_cancel_first(o);
 	rpc_fail(o->call, -ECANCELED, "load: %s", err_text(-ECANCELED));
 	order_free(o, o->items.n);
+}
+
+static void on_order_confirmed(struct store_confirm *c)
+{
+	struct load_order *o = container_of(c, struct load_order, confirm);
+
+	free(c->files);
+	c->files = nullptr;
+	if (o->is_cancelled)
+		on_order_cancel(o);
+	else
+		order_start(o);
+}
+
+/* A job must not count files that another program has just removed. */
+static void order_confirm(struct load_order *o)
+{
+	struct store_confirm *c = &o->confirm;
+
+	if (o->job && !o->preload.n) {
+		c->files = mem_array(o->items.n + 1, sizeof(*c->files));
+		for (; c->n < o->items.n; c->n++)
+			c->files[c->n] = o->items.at[c->n].file.id;
+	}
+	if (store_confirm(o->loads->store, c, on_order_confirmed))
+		on_order_confirmed(c);
+}
+
+static void on_order_set(struct peer_set_wait *wait, int, const struct err *)
+{
+	order_confirm(container_of(wait, struct load_order, set));
 }
 
 static void order_begin(struct load_order *o, struct loads *loads,
@@ -415,7 +445,7 @@ static void order_begin(struct load_order *o, struct loads *loads,
 	env_hold(loads->env);
 	rpc_call_on_cancel(call, on_order_cancel, o);
 	if (env_wait_for_epoch(loads->env, &o->set, o->epoch))
-		order_start(o);
+		order_confirm(o);
 }
 
 void serve_load_files(struct loads *loads, struct rpc_call *call,

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "store/verify/removals.h"
 #include "worker/load/loads.h"
 
 enum load_kind {
@@ -40,7 +41,9 @@ struct load_order {
 	unsigned n_chosen;
 	uint64_t rule_changes; /* as counted when the call arrived */
 	struct peer_set_wait set;
-	struct timer timer; /* begins items, or polls the index */
+	struct store_confirm confirm; /* `files` is set while it runs. */
+	bool is_cancelled;            /* during that */
+	struct timer timer;           /* begins items, or polls the index */
 };
 
 /* What became of one file. */

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "store/verify/removals.h"
 #include "worker/write/draft.h"
 #include "worker/write/drafts.h"
 
@@ -182,11 +183,13 @@ static void retention_send_batch(struct drafts *drafts, bool crowded)
 static void sweep_if_due(struct drafts *drafts)
 {
 	struct draft_retention *k = &drafts->retention;
+	const uint64_t removed = store_removed_drafts(drafts->store);
 	struct draft_state *all;
 	size_t i;
 
-	if (loop_now_ms(drafts->loop) < k->sweep_ms)
+	if (loop_now_ms(drafts->loop) < k->sweep_ms && removed == k->removed)
 		return;
+	k->removed = removed;
 	all = drafts_list(drafts, &k->n_swept);
 	for (i = 0; i < k->n_swept; i++)
 		if (!all[i].open || all[i].damaged || k->sweeps_open)

@@ -27,6 +27,7 @@ struct draft_retention {
 	/* Times of the last and the next sweep, which queues all drafts. */
 	uint64_t swept_ms, sweep_ms;
 	size_t n_swept;
+	uint64_t removed;    /* store_removed_drafts() at the last sweep */
 	bool sweeps_open;    /* The next sweep includes open drafts. */
 	uint64_t crowded_ms; /* when we last reported a shortage of space */
 	bool stopped;

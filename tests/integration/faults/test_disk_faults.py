@@ -188,7 +188,11 @@ class CacheDisk:
                 'echo test >"/sys/fs/ext4/${device##*/}/trigger_fs_error"')
 
     def vanish(self):
-        shutil.rmtree(self.cache)
+        """It cannot be created again."""
+        os.mkdir(self.where + "/old")
+        os.rename(self.cache, self.where + "/old/cache")
+        put(self.cache, b"")
+        shutil.rmtree(self.where + "/old")
 
 
 @pytest.fixture

@@ -130,6 +130,16 @@ static void a_file_taken_away_is_dropped(void **)
 	assert_int_equal(f.failures, 0);
 }
 
+static void a_fill_does_not_complete_a_file_taken_away(void **)
+{
+	fill_range(1, 2 * MIB, 0, MIB);
+	assert_int_equal(unlink(backing_path(1)), 0);
+	assert_int_equal(fill_range(1, 2 * MIB, MIB, MIB), MIB);
+	assert_int_equal(store_present(f.store, 1, 0, MIB), 0);
+	assert_int_equal(read_range(1, 2 * MIB, MIB, MIB), MIB);
+	assert_int_equal(f.failures, 0);
+}
+
 static void a_grant_reads_the_file(void **)
 {
 	char buf[4096], want[4096];
@@ -375,6 +385,7 @@ TEST_MAIN(TEST_WITH(what_was_filled_is_read),
 	  TEST_WITH(a_flipped_bit_is_never_served),
 	  TEST_WITH(a_shortened_file_is_dropped),
 	  TEST_WITH(a_file_taken_away_is_dropped),
+	  TEST_WITH(a_fill_does_not_complete_a_file_taken_away),
 	  TEST_WITH(a_grant_reads_the_file),
 	  TEST_WITH(only_complete_files_are_granted),
 	  TEST_WITH(grants_hold_half_the_room_at_most),
