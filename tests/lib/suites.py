@@ -47,6 +47,7 @@ BASIC_MODULES = (
 CI_MODULES = (
     "alluxio/test_tour.py",
     "bindings/test_default_python.py",
+    "cache/test_load_failures.py",
     "cache/test_loads_in_a_row.py",
     "cache/test_partial_pins.py",
     "commands/test_many_entries.py",

@@ -30,6 +30,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "base/size.h"
 #include "core/namespace/policy/rules.h"
@@ -60,8 +61,9 @@ struct load_job {
 	uint64_t begun; /* cache space for the files started so far, in bytes */
 	uint64_t wanted; /* cache space that the counted files still lack */
 	uint64_t reloads;
-	uint64_t unmet; /* files that were counted, but not met for loading */
-	uint64_t lives; /* targets_lives() when the loading began */
+	uint64_t largest; /* the length of the largest file so far */
+	uint64_t unmet;   /* files that were counted, but not met for loading */
+	uint64_t lives;   /* targets_lives() when the loading began */
 	struct unreported unreported;
 	struct timer poll;
 };
@@ -126,7 +128,8 @@ static void file_lost(struct load_file *f)
 	const struct load_job *l = load_of(f);
 	const char *text =
 		"it was loaded, but is no longer cached, because it was "
-		"evicted or freed, or a worker was lost; load it again, and "
+		"evicted, freed or removed from its cache directory, or a "
+		"worker was lost; load it again, and "
 		"use `acached fs pin` if other jobs fill the cache";
 	struct rules rules;
 	struct err room;
@@ -162,11 +165,11 @@ static void file_loaded(struct load_file *f, const struct load_outcome *o)
 static void file_checked(struct load_file *f, const struct load_outcome *o)
 {
 	struct load_job *l = load_of(f);
-	const uint64_t most = RELOADS_LEAST + l->job.files / RELOADS_SHARE;
+	const uint64_t limit = RELOADS_LEAST + l->job.files / RELOADS_SHARE;
 
 	if (o->complete) {
 		job_file_end(&f->file, 0, NULL);
-	} else if (f->reloaded || (!l->unmet && l->reloads >= most)) {
+	} else if (f->reloaded || (!l->unmet && l->reloads >= limit)) {
 		file_lost(f);
 	} else {
 		f->was_unmet = l->unmet > 0;
@@ -256,8 +259,11 @@ static void report_full(struct load_job *l, uint64_t room)
 	text_size(takes, sizeof(takes), l->job.bytes * l->copies);
 	text_size(has, sizeof(has), room);
 	snprintf(text, sizeof(text),
-		 "the workers have space for %s, but the files need %s%s", has,
-		 takes, l->partial_listing ? " or more" : "");
+		 "the workers have space for %s, but the files need %s%s%s",
+		 has, takes, l->partial_listing ? " or more" : "",
+		 l->largest > room ? ", and the largest fits into no single "
+				     "cache directory"
+				   : "");
 	job_keep_error_with(
 		&l->job, -ENOSPC, text,
 		l->copies > 1 ? "lower --replication, load fewer files, or add "
@@ -432,6 +438,7 @@ static int load_next(struct running_job *job)
 	if (l->phase == COUNT || (l->phase == LOAD && l->partial_listing)) {
 		job->files++;
 		job->bytes += v.length;
+		l->largest = most(l->largest, v.length);
 	}
 	if (l->phase == COUNT)
 		count_file(l, &v);

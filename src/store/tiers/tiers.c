@@ -12,6 +12,8 @@
  *   over 4 MiB, which arrives in parts, is written to the slowest tier and
  *   promoted when it is complete.  A file of which this worker has only some
  *   blocks is never complete, and stays in the slowest tier.
+ * - A file is never split across directories.  If it is too large for its own,
+ *   it goes to one that is large enough, in the slowest tier that has one.
  * - Promotion moves a file into the reserve.  The coldest files are then
  *   demoted until the reserve is free again.  A file that no slower tier
  *   accepts is evicted.  Space for new files is made only in the slowest tier.
@@ -28,6 +30,7 @@
 #include "core/policy/tiers.h"
 
 #include "store/disk.h"
+#include "store/tiers/placement.h"
 
 static bool serves(const struct dir *d, enum tier t)
 {
@@ -46,26 +49,64 @@ enum tier tiers_last_locked(const struct store *s)
 	return last;
 }
 
-/* By the file's id, in proportion to capacities. */
-struct dir *tiers_home_locked(struct store *s, uint64_t file, enum tier t)
+/* Whether `size` bytes of a file would fit if the directory had no other. */
+static bool tiers_fits_locked(const struct dir *d, uint64_t size)
+{
+	if (!size)
+		return true;
+	const uint64_t own = dir_used_locked(d) - d->entry_bytes -
+			     d->draft_bytes + DIR_SLACK;
+
+	return own + dir_round_up(d, size) + entry_extents_share(size) +
+		       INODE_SHARE <=
+	       d->capacity;
+}
+
+/* By the file's id, in proportion to the capacities that `size` fits into. */
+static struct dir *tiers_choose_locked(struct store *s, uint64_t file,
+				       enum tier t, uint64_t size)
 {
 	struct dir *d, *end = s->dirs + s->n_dirs;
 	uint64_t total = 0, at;
 
 	for (d = s->dirs; d < end; d++)
-		if (serves(d, t))
+		if (serves(d, t) && tiers_fits_locked(d, size))
 			total += d->capacity / DISK_UNIT;
 	if (!total)
 		return NULL;
 	at = (file * UINT64_C(0x9e3779b97f4a7c15) >> 20) % total;
 	for (d = s->dirs; d < end; d++) {
-		if (!serves(d, t))
+		if (!serves(d, t) || !tiers_fits_locked(d, size))
 			continue;
 		if (at < d->capacity / DISK_UNIT)
 			return d;
 		at -= d->capacity / DISK_UNIT;
 	}
 	return NULL;
+}
+
+struct dir *tiers_home_locked(struct store *s, uint64_t file, enum tier t)
+{
+	return tiers_choose_locked(s, file, t, 0);
+}
+
+/* If no directory is large enough, this worker's blocks may still fit. */
+static struct dir *tiers_fitting_home_locked(struct store *s, uint64_t file,
+					     uint64_t size)
+{
+	const enum tier last = tiers_last_locked(s);
+	struct dir *home =
+		last == TIER_AUTO ? NULL : tiers_home_locked(s, file, last);
+
+	if (!home || tiers_fits_locked(home, size) || store_is_replica(file))
+		return home;
+	for (enum tier t = last; t >= TIER_FASTEST; t--) {
+		struct dir *d = tiers_choose_locked(s, file, t, size);
+
+		if (d)
+			return d;
+	}
+	return home;
 }
 
 struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
@@ -87,8 +128,33 @@ struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 		if (tier_has_space(&room, fill->file_size))
 			return d;
 	}
-	return last == TIER_AUTO ? NULL
-				 : tiers_home_locked(s, fill->file, last);
+	return tiers_fitting_home_locked(s, fill->file, fill->file_size);
+}
+
+bool store_find_place(struct store *s, uint64_t file, uint64_t size,
+		      uint64_t share, struct store_place *out)
+{
+	mutex_lock(&s->mutex);
+	const struct entry *e = map_get(&s->files, file);
+	const struct dir *d =
+		e ? e->dir : tiers_fitting_home_locked(s, file, size);
+	if (d)
+		*out = (struct store_place){
+			.path = d->path,
+			.capacity = d->capacity,
+			.withheld = d->withheld,
+			.pinned = d->pinned_bytes + d->kept_bytes,
+			.fits = tiers_fits_locked(d, share),
+			.is_only = s->n_dirs == 1,
+			.takes_fills =
+				d->service == IN_SERVICE && !d->disk_full,
+			.lacks_inodes = d->n_entries >= d->entry_limit,
+		};
+	for (unsigned i = 0; d && i < s->n_dirs; i++)
+		out->fits_any |= serves(&s->dirs[i], s->dirs[i].tier) &&
+				 tiers_fits_locked(&s->dirs[i], share);
+	mutex_unlock(&s->mutex);
+	return d;
 }
 
 static bool may_come_up(const struct entry *e)

@@ -123,7 +123,10 @@ static void load_answer(struct file_load *l)
 			l->file->path);
 		load_fail(l, -EAGAIN, &err);
 	} else {
-		load_explain_refusal(l->loads, l->file, l->at, &err);
+		load_explain_refusal(
+			l->loads, l->file,
+			load_order_share(l->order, l->item, l->file->length),
+			l->at, &err);
 		loaded.err = &err;
 		loader_end(l, &loaded);
 	}

@@ -161,6 +161,21 @@ uint64_t load_order_next_missing(const struct load_order *o,
 	return at;
 }
 
+uint64_t load_order_share(const struct load_order *o,
+			  const struct load_item *item, uint64_t length)
+{
+	struct block_id block = { .file = item->file.id };
+	uint64_t bytes = 0;
+	uint32_t first;
+
+	for (uint64_t at = 0, end; at < length; at = end, block.index++) {
+		end = block_end(o->loads, length, at);
+		if (load_order_wants(o, block, item->copies, &first))
+			bytes += end - at;
+	}
+	return bytes;
+}
+
 static uint32_t count_whole_blocks(const struct loads *loads, uint64_t file,
 				   uint64_t length)
 {

@@ -65,6 +65,9 @@ bool load_order_wants(const struct load_order *o, struct block_id block,
 uint64_t load_order_next_missing(const struct load_order *o,
 				 const struct load_item *item, uint64_t length,
 				 uint64_t at);
+/* The bytes of the file's blocks that this worker should have. */
+uint64_t load_order_share(const struct load_order *o,
+			  const struct load_item *item, uint64_t length);
 /* Records the result of an item.  The last one answers the call and frees `o`.
  */
 void load_order_finish(struct load_order *o, const struct load_item *item,
@@ -73,9 +76,9 @@ void load_order_finish(struct load_order *o, const struct load_item *item,
 /* refusal.c */
 
 /* Gives the cause and a remedy if the range at `at` was fetched, but not
- * cached. */
+ * cached.  `share` is from load_order_share(). */
 void load_explain_refusal(const struct loads *loads, const struct file *f,
-			  uint64_t at, struct err *why);
+			  uint64_t share, uint64_t at, struct err *why);
 
 /* load.c */
 
