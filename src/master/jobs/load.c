@@ -39,6 +39,7 @@
 #include "master/jobs/job_walk.h"
 #include "master/jobs/load_targets.h"
 #include "master/jobs/unreported.h"
+#include "master/policy/pin_space.h"
 
 #define POLL_MS 10 /* for room, and for the block reports */
 /* At most RELOADS_LEAST files, plus 1/RELOADS_SHARE of all, are loaded again.
@@ -66,6 +67,7 @@ struct load_job {
 	uint64_t lives;   /* targets_lives() when the loading began */
 	struct unreported unreported;
 	struct timer poll;
+	uint64_t path_id; /* of the job's path when it began, or 0 */
 };
 
 /* A file that is being loaded or checked. */
@@ -243,10 +245,19 @@ static void load_file_try(struct job_file *file)
 
 /* Cache space. */
 
-/* Returns 0 if it is unknown. */
+/* Returns 0 if it is unknown.  A pin that fits may use the margin of other
+ * loads, because its files have been measured and cannot evict each other. */
 static uint64_t space_now(struct load_job *l)
 {
+	const struct jobs_options *o = &l->job.jobs->o;
+	struct rules rules;
+
 	load_targets_now(&l->targets);
+	if (l->path_id && l->targets.room && !load_targets_ids(&l->targets).n &&
+	    !namespace_rules(journal_namespace(o->journal), l->path_id,
+			     &rules) &&
+	    rules.pinned)
+		return pin_capacity(o->workers, 0).usable;
 	return l->targets.room;
 }
 
@@ -313,7 +324,12 @@ static void load_begin(struct running_job *job, const struct job_info *info)
 	const struct job_walk_options o = {
 		.recursive = true, .sync = !info->recursive
 	}; /* see JOB_RECORD */
+	struct inode_view v;
+	size_t rest;
 
+	if (!namespace_find(journal_namespace(job->jobs->o.journal),
+			    info->path.ptr, info->path.len, &v, &rest))
+		l->path_id = v.id;
 	l->sync = o.sync;
 	l->verify = info->verify;
 	l->copies = info->load.copies ? info->load.copies : 1;

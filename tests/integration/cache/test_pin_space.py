@@ -2,7 +2,6 @@
 
 import os
 
-import acached
 import pytest
 from acached import wait_for
 from fileio import put
@@ -39,8 +38,7 @@ def test_the_largest_whole_pin_stays_cached(cluster, size):
         low, high = (n, high) if fits(n) else (low, n)
     assert fits(low)
     settle(cluster.storage)
-    acached.read_all(cluster.fuse_node("f").at("s"), cluster.storage)
-    cluster.wait_idle()
+    cluster.fs("load", "/s")
     assert "(100%)" in cluster.fs("du", "/s").stdout
     wait_for("the cache is nearly full", lambda: worker.metrics()[
         "acached_cache_used_bytes"] > 0.75 * CAPACITY)
