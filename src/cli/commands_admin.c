@@ -165,8 +165,7 @@ static const struct cli_flag key_flags[] = {
 
 static const struct cli_flag tls_flags[] = {
 	{ 'f', "force", NULL,
-	  "with require, make a leader of 0.9.0 cut off processes without "
-	  "TLS" },
+	  "ignored; accepted with require for compatibility" },
 	{ 0 },
 };
 
@@ -422,7 +421,7 @@ const struct cli_command cli_admin_commands[] = {
 	  "again. `acached restart` is short for this command.\n"
 	  "The command waits until the new processes serve, and prints the old "
 	  "and the new version. If the new binary fails to start, the old one "
-	  "goes on. So does a release before 0.9.0, which must be stopped and "
+	  "goes on. So does release 0.9.0 or older, which must be stopped and "
 	  "started instead.\n"
 	  "Give a state directory DIR to restart its processes, or a "
 	  "MOUNTPOINT to restart only the roles that were started with it. "
@@ -478,9 +477,7 @@ const struct cli_command cli_admin_commands[] = {
 	{ "admin", "tls", "[status|require]", "show that TLS is required",
 	  "Processes always use TLS between them, and refuse those without "
 	  "it. You do not need this command; it is kept for scripts.\n"
-	  "status (the default) shows that TLS is required.\n"
-	  "require also makes a leader of release 0.9.0 require it, before an "
-	  "upgrade or after a rollback.",
+	  "status (the default) and require both show that TLS is required.",
 	  NULL, tls_flags, 0, 1, cmd_tls },
 	{ "admin", "token", "[list|create|revoke] [ID]",
 	  "manage the tokens with which hosts join",
@@ -518,11 +515,12 @@ const struct cli_command cli_admin_commands[] = {
 	  "show or finalize the upgrade of the masters' format",
 	  "Upgraded masters keep writing the format of the previous release, "
 	  "so that you can roll back.\n"
-	  "status (the default) shows whether a rollback is still possible. "
+	  "status (the default) shows whether the cluster is finalized. "
 	  "finalize switches to the new format, and cannot be undone. It "
-	  "fails unless all masters run this release. Nothing else ends the "
-	  "option to roll back to 0.9.0. admin doctor names the features that "
-	  "wait for the new format.",
+	  "fails unless all masters run this release.\n"
+	  "This release has the format of 0.10.0, so you can always roll back "
+	  "to 0.10.0. Its first leader finalizes an earlier upgrade, after "
+	  "which you cannot return to 0.9.0.",
 	  NULL, cli_no_flags, 0, 1, cmd_upgrade },
 	{ "admin", "user", "[list|add|set|rotate|remove] [NAME]",
 	  "manage the users of the gateways and the web UI",

@@ -42,15 +42,12 @@ static char *job_text(const json_t *value)
 		       : NULL;
 }
 
-/* Returns mountpoint `i`, to be freed, or NULL.  Release 0.9.0 recorded only
- * that of a mount. */
+/* Returns mountpoint `i`, to be freed, or NULL. */
 static char *job_mountpoint(const struct own_job *j, size_t i)
 {
 	const json_t *all = json_object_get(j->about, "mountpoints");
 
-	if (all || i > 0)
-		return job_text(json_array_get(all, i));
-	return job_text(json_object_get(j->about, "folder"));
+	return job_text(json_array_get(all, i));
 }
 
 static size_t job_fit_mountpoints(const struct own_job *j, const char *path)

@@ -100,7 +100,6 @@ static int search_add(struct point_search *s, const struct open_write *w)
 	return 0;
 }
 
-/* A mountpoint of release 0.9.0 answers ENOTTY. */
 static int search_list(struct point_search *s)
 {
 	struct open_writes page = { 0 };
@@ -109,7 +108,7 @@ static int search_list(struct point_search *s)
 	search_clear(s);
 	do {
 		if (ioctl(s->fd, OPEN_WRITES_IOCTL, &page))
-			return errno == ENOTTY ? 0 : search_fail(s);
+			return search_fail(s);
 		for (size_t i = 0; i < page.n && !rv; i++) {
 			page.after = page.files[i].node;
 			rv = search_add(s, &page.files[i]);

@@ -487,7 +487,7 @@ struct client_operation client_create_token(const struct subject_info *token,
 					    const char *masters);
 struct client_operation client_subjects(bool identities, uint64_t after);
 struct client_operation client_revoke(bool identity, uint64_t id);
-struct client_operation client_tls_policy(enum tls_action action, bool force);
+struct client_operation client_tls_policy(enum tls_action action);
 
 /* The rotation of the cluster key and the CA; see wire/keys.h. */
 

@@ -125,17 +125,12 @@ struct worker_entry *worker_table_put(struct worker_table *t,
 void worker_table_learn(struct worker_table *t,
 			const struct workers_reply *reply)
 {
-	struct worker_entry *e;
-
 	if (!reply->delta) {
 		worker_table_close(t);
 		worker_table_init(t);
 	}
-	for (size_t i = 0; i < reply->workers.n; i++) {
-		e = worker_table_put(t, &reply->workers.at[i]);
-		if (!e->info.changed) /* from an older release */
-			e->info.changed = reply->epoch;
-	}
+	for (size_t i = 0; i < reply->workers.n; i++)
+		worker_table_put(t, &reply->workers.at[i]);
 	t->epoch = reply->epoch;
 	t->last_id = reply->last_id;
 }

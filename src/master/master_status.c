@@ -16,9 +16,6 @@ int master_health(const struct master *m, struct err *err)
 		return err_set(err, -ESHUTDOWN, "the master is shutting down");
 	if (journal_waits_for_space(m->journal))
 		return err_set(err, -ENOSPC, "%s", master_no_space_text);
-	if (m->migration.refusal.code)
-		return err_set(err, ERR_NOT_LEADER, "%s",
-			       m->migration.refusal.msg);
 	if (!m->serves)
 		return err_set(err, -EAGAIN, "the master is still starting");
 	if (m->removed)

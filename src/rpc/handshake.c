@@ -54,7 +54,9 @@ static size_t encode_hello(const struct rpc_identity *me, const uint8_t *nonce,
 {
 	const struct hello hello = {
 		.version = RPC_VERSION,
-		.oldest = RPC_OLDEST_VERSION,
+		/* An older server would refuse us with nothing but numbers.
+		 * This way it answers, and check() names its release. */
+		.oldest = 1,
 		.role = me->role,
 		.cluster = { me->cluster, is_known(me->cluster) ? 16 : 0 },
 		.nonce = { nonce, CONN_NONCE_LEN },
@@ -121,7 +123,14 @@ static int check_other_cluster(const struct rpc_identity *me,
 static int check(const struct rpc_identity *me, const struct hello *h,
 		 struct err *err)
 {
-	if (h->oldest > RPC_VERSION || h->version < RPC_OLDEST_VERSION)
+	if (h->version < RPC_OLDEST_VERSION)
+		return err_set(err, -EPROTO,
+			       "the %s runs release " REFUSED_RELEASE
+			       " or older: upgrade it to " OLDEST_RELEASE
+			       " first, or stop it and start it again with "
+			       "release " PACKAGE_VERSION,
+			       rpc_role_name((enum rpc_role)h->role));
+	if (h->oldest > RPC_VERSION)
 		return err_set(err, -EPROTO,
 			       "incompatible protocol versions: %u to %u "
 			       "offered, %u to %u supported",
@@ -130,11 +139,6 @@ static int check(const struct rpc_identity *me, const struct hello *h,
 	if (h->nonce.len != CONN_NONCE_LEN ||
 	    (h->cluster.len != 0 && h->cluster.len != 16))
 		return err_set(err, -EPROTO, "invalid handshake message");
-	if (!h->tls)
-		return err_set(err, -EACCES,
-			       "the %s runs release 0.2.0 or older, which has "
-			       "no TLS: upgrade it to 0.9.0 or later",
-			       rpc_role_name((enum rpc_role)h->role));
 	if (h->cluster.len && is_known(me->cluster) &&
 	    memcmp(h->cluster.ptr, me->cluster, 16) != 0)
 		return err_set(

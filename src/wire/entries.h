@@ -182,7 +182,7 @@ enum attr_given {
  * - `durable`: the number of workers that must store the draft.
  * - `staged`: the draft of the current version, if that is unpersisted.
  * - `quota`: the maximum length of the file, or 0 for no limit.
- * - `upgraded`: the masters honor enum commit_flags.
+ * - `upgraded`: always set, for clients of release 0.10.0.
  * - `ticket`: lets a restricted caller create drafts of the file, or is 0.
  * - `wanted`: if greater than `durable`, the number of workers that should
  *   store the draft.  The further replicas are *optional*: they go to healthy

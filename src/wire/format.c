@@ -4,15 +4,7 @@
 
 #include <string.h>
 
-static const char *const features_0_10[] = {
-	"protecting other programs' objects from delayed changes",
-	"pins of data sets that do not fit",
-	"refreshing new mounts by default",
-	NULL,
-};
-
-/* No feature waits for a step up to FORMAT_0_9, since a leader takes those
- * before it serves.  They remain for the replay of old logs. */
+/* A leader takes the steps up to FORMAT_SERVED before it serves. */
 static const struct format_step steps[] = {
 	{ .format = FORMAT_0_3,
 	  .record = JOURNAL_upgrade,
@@ -34,8 +26,7 @@ static const struct format_step steps[] = {
 	  .old_release = "0.8.0" },
 	{ .format = FORMAT_0_10,
 	  .record = JOURNAL_finalize_0_10,
-	  .old_release = "0.9.0",
-	  .features = features_0_10 },
+	  .old_release = "0.9.0" },
 };
 
 const struct format_step *format_last_step(uint32_t format)

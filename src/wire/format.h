@@ -6,7 +6,7 @@
  * reads, and records must give the same namespace bytes as in that release.
  * Finalizing an upgrade raises the format for good.  A new cluster has nothing
  * to roll back to, so it starts with the newest format.  Formats before the
- * last release's are only replayed, and then migrated
+ * last release's newest are only replayed, and then migrated
  * (master/state/migration.h).
  */
 
@@ -23,6 +23,10 @@ enum {
 	FORMAT_0_7 = 10,
 	FORMAT_0_9 = 11,
 	FORMAT_0_10 = 12,
+
+	/* The oldest in which a leader serves.  Every master that can connect
+	 * reads it (wire/version.h). */
+	FORMAT_SERVED = FORMAT_0_10,
 	FORMAT_NEWEST = FORMAT_0_10,
 };
 
@@ -33,7 +37,8 @@ struct format_step {
 	 * refused until the step is taken. */
 	enum journal_type record;
 	const char *old_release; /* the last one that cannot read the format */
-	/* The features that wait for an administrator.  Ends with NULL. */
+	/* The features that wait for an administrator, ending with NULL.  Only
+	 * a step above FORMAT_SERVED has this list. */
 	const char *const *features;
 };
 

@@ -16,7 +16,7 @@
  * - `prove`: asks the peer to authenticate.
  * - `lz4`: always set; reply bodies may be compressed (wire/compressed.h).
  * - `lanes`, `session`, `node`: see struct rpc_identity.
- * - `tls`: always set.  A peer that leaves it out is refused.
+ * - `tls`: always set, because release 0.10.0 refuses a peer without it.
  * - `clear_payloads`: this server sends payloads of replies outside TLS.
  * - `own_rights`: this client has no cluster key, and wants the rights of its
  *   credential even where its uid would be trusted.

@@ -40,7 +40,8 @@
 /* Mounts a storage.  Mounting the same URI at the same path again only updates
  * the options.  With `check`, the master first lists the storage's root and
  * refuses the mount if that fails.  `empty` means that this listing found
- * nothing. */
+ * nothing.  -EREMOTEIO replaces -EIO if the storage has rejected the listing
+ * (struct ufs_req), so that -EIO means that it may be unreachable. */
 #define MOUNT_REQUEST(F)               \
 	F(origin, origin)              \
 	F(str, path)                   \
@@ -71,7 +72,7 @@
 /* Checks that the master can reach a mount's storage, by listing one key.
  * `has_names` means that the listing found one.  With `member`, the leader has
  * that follower list it.  The reply repeats `member` only if it has done so:
- * it may be unreachable, and either master may run release 0.9.0. */
+ * it may be unreachable. */
 #define PROBE_REQUEST(F) F(u32, mount) F(u64, member)
 #define PROBE_REPLY(F)   F(bool, done) F(bool, has_names) F(u64, member)
 

@@ -112,7 +112,8 @@
  * the leader knows, or if some masters run an `older` release or have been
  * `silent` since the leader started; the reply lists their addresses.
  *
- * `finalize` is ignored.  `finalized` refers to the format of release 0.3.0.
+ * `finalize` is ignored.  `finalized` means that the format is the `newest`,
+ * but a leader of release 0.10.0 always sets it.
  */
 #define UPGRADE_REQUEST(F) F(bool, finalize) F(u32, format)
 #define UPGRADE_REPLY(F)     \

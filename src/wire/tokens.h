@@ -98,17 +98,12 @@ enum tls_action { TLS_STATUS, TLS_REQUIRE, TLS_ALLOW_OLD };
 
 #define TLS_ALLOW_OLD_REFUSAL                                             \
 	"processes without TLS can no longer be admitted: upgrade those " \
-	"of releases 0.1.0 and 0.2.0 to 0.9.0 or later"
+	"of releases 0.1.0 and 0.2.0 to this release"
 
 /*
  * Reports that TLS is required (`action` is an enum tls_action).  TLS_REQUIRE
- * also stores that, for a leader of 0.9.0 after a rollback.  TLS_ALLOW_OLD
- * fails with -EPERM.
- *
- * Only a leader of 0.9.0 may answer that TLS is not required.  Its `old` then
- * describes the `n_old` processes that are connected without TLS, followed by
- * those that were recently.  It requires TLS in spite of them only with
- * `force`.
+ * also stores that.  TLS_ALLOW_OLD fails with -EPERM.  `force` is ignored, and
+ * `old` and `n_old` are empty.
  */
 #define TLS_POLICY_REQUEST(F) \
 	F(origin, origin)     \

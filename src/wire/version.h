@@ -13,11 +13,14 @@
 #define NEXT_VERSION 0
 #endif
 
-/* The newest and the oldest protocol version that this build supports.
- * Releases up to 0.9.0 have version 1.  Version 2 is the same protocol, so that
- * a later release can refuse all of those by raising RPC_OLDEST_VERSION. */
+/* The newest and the oldest protocol version that this build supports. */
 #define RPC_VERSION        (2 + NEXT_VERSION)
-#define RPC_OLDEST_VERSION 1
+#define RPC_OLDEST_VERSION 2
+
+/* The oldest release whose processes work with this one's, and the last one of
+ * an older protocol version. */
+#define OLDEST_RELEASE  "0.10.0"
+#define REFUSED_RELEASE "0.9.0"
 
 /* The version of ordinary journal entries (master/journal/entry.h). */
 #define ENTRY_VERSION 2

@@ -4,8 +4,8 @@
  *
  * That is the newest one, as in a real new cluster.  A test about replaying old
  * records or about an upgrade begins with the oldest format instead, and raises
- * it as far as it needs.  A simulated leader migrates it to FORMAT_0_9 before
- * it serves.  The last release has that format until it is finalized.
+ * it as far as it needs.  A simulated leader migrates it to FORMAT_SERVED
+ * before it serves.
  */
 #pragma once
 

@@ -33,7 +33,7 @@ import rgw
 STATES = os.path.join(acached.TOP, "tests", "state")
 PREVIOUS, PREVIOUS_VERSION = "fec39f79", "0.10.0"
 PREVIOUS_11 = PREVIOUS + "_11"  # its state if it was never finalized
-RELEASE_0_9 = "a4345bb1"  # the last release with format 11
+RELEASE_0_9 = "a4345bb1"  # the last release with format 11; it is refused
 RELEASE_0_8 = "d5188cf6"  # the last release with format 10; only its state
 NEWEST_FORMAT = 12
 FINALIZED = "format 12: finalized; masters of 0.9.0 cannot read it\n"
@@ -41,8 +41,6 @@ FINALIZED_IN_LOG = "to=0.9.0 format=12"
 # contrib/install-deps builds PREVIOUS here.  Nothing builds an older release.
 INSTALLED = pathlib.Path("/opt/acached-servers/previous_release")
 PROGRAM_0_9 = os.environ.get("ACACHED_0_9")
-# The releases of old workers.  A skip for a missing binary would fail --strict.
-WORKERS = [PREVIOUS] + [RELEASE_0_9] * bool(PROGRAM_0_9)
 XATTRS = "--xattrs", "--xattrs-include=user.*"  # The pool has checksums there.
 KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
@@ -98,8 +96,6 @@ def installed(commit):
 
 def program(commit):
     """Builds a release once.  Returns (its binary, "") or (None, a reason)."""
-    if commit == RELEASE_0_9 and PROGRAM_0_9:
-        return PROGRAM_0_9, ""
     assert commit == PREVIOUS, "older releases have samples in tests/state"
     if found := installed(commit):
         return found, ""
@@ -175,11 +171,6 @@ def assert_same(old, new, where=""):
             assert_same(one, other, where)
     else:
         assert old == new, (where, old, new)
-
-
-def format_of(name):
-    """The format in which the current build serves a sample's cluster."""
-    return NEWEST_FORMAT if name == PREVIOUS else 11
 
 
 def fill_bucket(server, bucket, sizes):

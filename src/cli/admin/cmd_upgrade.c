@@ -22,27 +22,31 @@ static json_t *upgrade_masters_json(const schema_str_array *masters)
 	return list;
 }
 
-/* Scripts read "finalized", here and in the JSON.  It refers to FORMAT_0_3, so
- * only a leader of an earlier release can report that it is false. */
+/* Whether neither the leader nor this command knows a later format. */
+static bool upgrade_is_finalized(const struct upgrade_reply *r)
+{
+	return r->format >= r->newest && r->format >= FORMAT_NEWEST;
+}
+
 static void upgrade_print(FILE *out, const struct upgrade_reply *r)
 {
 	const struct format_step *next = format_next_step(r->format);
 
-	if (r->format < FORMAT_0_9) {
-		fprintf(out,
-			"format %u: the first leader of this release migrates "
-			"it to format %d\n",
-			r->format, FORMAT_0_9);
-	} else {
+	if (upgrade_is_finalized(r))
 		fprintf(out,
 			"format %u: finalized; masters of %s cannot read it\n",
 			r->format, format_last_step(r->format)->old_release);
-	}
-	if (next && r->format >= FORMAT_0_9)
+	else
+		fprintf(out, "format %u: not finalized\n", r->format);
+	if (next)
 		fprintf(out,
 			"a rollback to %s is possible until `acached admin "
-			"upgrade finalize` switches to the next format\n",
-			next->old_release);
+			"upgrade finalize` switches to the next format%s\n",
+			next->old_release,
+			r->format < FORMAT_SERVED
+				? ", or a master of release " PACKAGE_VERSION
+				  " leads"
+				: "");
 	if (r->newest < FORMAT_NEWEST)
 		fputs("the leader runs an older release\n", out);
 	if (r->newest > FORMAT_NEWEST)
@@ -69,8 +73,8 @@ static int upgrade_on_reply(void *arg, const void *reply)
 		cli_print_json(
 			c->cli,
 			json_pack("{s:i, s:b, s:s?, s:o, s:o}", "format",
-				  (int)r->format, "finalized", r->finalized,
-				  "rollback_to",
+				  (int)r->format, "finalized",
+				  upgrade_is_finalized(r), "rollback_to",
 				  next ? next->old_release : NULL, "older",
 				  upgrade_masters_json(&r->older), "silent",
 				  upgrade_masters_json(&r->silent)));

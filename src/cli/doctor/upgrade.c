@@ -25,20 +25,14 @@ static int upgrade_on_status(void *arg, const void *reply)
 		FOUND(f, GOOD, NULL, "finalized");
 		return 0;
 	}
-	if (r->format < FORMAT_0_9) {
-		FOUND(f, WARN, "upgrade the masters",
-		      "the leader runs an older release with format %u; the "
-		      "first leader of this release migrates it to format %d",
-		      r->format, FORMAT_0_9);
-		return 0;
-	}
 	FOUND(f, WARN,
 	      "when you no longer want to roll back, run `acached "
 	      "admin upgrade finalize`",
 	      "format %u is not finalized, so a rollback to %s is possible",
 	      step->format, step->old_release);
 	for (; step; step = format_next_step(step->format))
-		for (const char *const *name = step->features; *name; name++)
+		for (const char *const *name = step->features; name && *name;
+		     name++)
 			upgrade_append(
 				f, waiting++ ? ", " : "; these features wait: ",
 				*name);

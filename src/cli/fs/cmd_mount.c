@@ -241,34 +241,11 @@ static int mount_or_replace(struct cli *cli, uint64_t ms,
 	return rv ? rv : ask_mount(cli, ms, &again, m);
 }
 
-/*
- * Returns whether a mount failed because the storage is unreachable, rather
- * than because it rejected the options.
- *
- * A missing bucket and a rejected certificate also give -EIO, so they are
- * recognized by their messages.  These come from the drivers
- * (ufs/s3/s3_error.c, ufs/gcs/gcs_json.c, ufs/azure/azure_error.c) and from
- * libcurl.
- */
-static bool is_away(int code, const struct err *err)
+/* Returns whether a mount failed because the storage is unreachable, rather
+ * than because it rejected the options. */
+static bool is_away(int code)
 {
-	static const char *const refusals[] = {
-		"NoSuchBucket",
-		"check the bucket's name",
-		"check the container's name",
-		"give s3.ca-file",
-		"SSL certificate",
-		"certificate subject name",
-		"requires valid credentials", /* a proxy does */
-	};
-	size_t i;
-
-	if (code != -EIO)
-		return code == -ETIMEDOUT || code == -EAGAIN;
-	for (i = 0; i < ARRAY_SIZE(refusals); i++)
-		if (strstr(err->msg, refusals[i]))
-			return false;
-	return true;
+	return code == -EIO || code == -ETIMEDOUT || code == -EAGAIN;
 }
 
 /* The session token that would not fit a new access key, in any dialect's
@@ -357,7 +334,7 @@ static int call_mount(struct cli *cli, const struct client_mount *what,
 			 m->uri);
 	if (!rv || !kept.id || rv == -EINVAL)
 		return rv;
-	kept.updated = m->has_own_options && is_away(rv, &cli->err);
+	kept.updated = m->has_own_options && is_away(rv);
 	if (kept.updated) {
 		rv = update_unseen(cli, what, m->options->given);
 		if (rv)

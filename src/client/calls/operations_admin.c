@@ -101,12 +101,12 @@ struct client_operation client_master_keys(void)
 	};
 }
 
-struct client_operation client_tls_policy(enum tls_action action, bool force)
+struct client_operation client_tls_policy(enum tls_action action)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(tls_policy),
 		.changes = action != TLS_STATUS,
-		.request.tls_policy = { .action = action, .force = force },
+		.request.tls_policy = { .action = action },
 	};
 }
 

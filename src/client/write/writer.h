@@ -83,9 +83,8 @@ bool writer_owes_storage(const struct writer *w);
 bool writer_only_appends(const struct writer *w);
 /* Whether the writer has edits that may be committed before the program calls
  * fsync or close: appends, and any edits of a new file.  A file that is being
- * replaced or modified in place must keep its old content until then.
- * `upgraded` is the write plan's field of that name. */
-bool writer_may_commit_in_background(const struct writer *w, bool upgraded);
+ * replaced or modified in place must keep its old content until then. */
+bool writer_may_commit_in_background(const struct writer *w);
 
 struct writer_progress {
 	/* Edits are numbered in ascending order, also across writer_resume().

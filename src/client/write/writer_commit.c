@@ -360,7 +360,7 @@ static int wants_commit(struct writer *w, struct writer_op *op)
 	if (state_has_intent(s))
 		return 0;
 	if (op->background) {
-		if (!writer_may_commit_in_background(w, true))
+		if (!writer_may_commit_in_background(w))
 			return 0;
 		if (w->phase == OP_SYNCING)
 			return 1;
@@ -460,7 +460,7 @@ bool writer_may_defer_commit(const struct writer *w)
 
 /* A commit whose write-back is held would keep the file in the cache, so it is
  * not made for a large file that may need to spill to its storage. */
-bool writer_may_commit_in_background(const struct writer *w, bool upgraded)
+bool writer_may_commit_in_background(const struct writer *w)
 {
 	const struct writer_state *s = &w->draft.s;
 	const bool may_spill =
@@ -470,8 +470,7 @@ bool writer_may_commit_in_background(const struct writer *w, bool upgraded)
 	    !(s->fresh ||
 	      (state_keeps_committed_bytes(s) && !state_replaces_file(s))))
 		return false;
-	return s->length < WRITER_LARGE ||
-	       (upgraded && (is_log(s) || !may_spill));
+	return s->length < WRITER_LARGE || is_log(s) || !may_spill;
 }
 
 struct writer_progress writer_progress(const struct writer *w)
@@ -481,7 +480,7 @@ struct writer_progress writer_progress(const struct writer *w)
 	return (struct writer_progress){
 		.last_edit = s->last,
 		.committed_edit = s->committed,
-		.is_log = writer_may_commit_in_background(w, true) &&
+		.is_log = writer_may_commit_in_background(w) &&
 			  !draft_is_spilled(&w->draft) &&
 			  !(flags_of_commit(s, false, true) & COMMIT_HELD),
 		.is_held = s->last_commit == LAST_HELD,

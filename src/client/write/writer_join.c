@@ -172,8 +172,6 @@ static void on_located(struct cluster_call *call, int code, const void *reply)
 		join_decline(j, call->err.msg);
 	else if (r->attr.id != part->id)
 		join_decline(j, "a part has changed");
-	else if (!r->plan.upgraded)
-		join_decline(j, "the upgrade is not finalized");
 	else if (quota && j->length > quota)
 		join_decline(j, "the file exceeds its quota");
 	else if (!j->place.n_workers)

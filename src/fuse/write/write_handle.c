@@ -473,14 +473,14 @@ static void commit(struct write_handle *p, bool skip_page_wait, fs_done_fn done,
 
 /* A program that holds a lock decides itself when its edits are complete. */
 void write_handle_commit_in_background(struct fs_writes *writes,
-				       fuse_ino_t node, bool upgraded)
+				       fuse_ino_t node)
 {
 	struct node *n = nodes_get(&writes->view->nodes, node);
 	struct write_handle *p = n ? n->write_handle : NULL;
 	struct write_handle_op *o;
 
 	if (!p || node_is_removed(n) ||
-	    !writer_may_commit_in_background(p->writer, upgraded))
+	    !writer_may_commit_in_background(p->writer))
 		return;
 	deferred_before_commit(n);
 	if (p->commits || lock_session(writes, n->s.ino)) {

@@ -90,9 +90,9 @@ void write_handle_commit_no_wait(struct fs_writes *writes, fuse_ino_t node,
 void write_handle_commit_mapped(struct fs_writes *writes, fuse_ino_t node,
 				fs_done_fn done, void *arg);
 
-/* For writeback.h.  `upgraded`: as in struct write_plan. */
+/* For writeback.h. */
 void write_handle_commit_in_background(struct fs_writes *writes,
-				       fuse_ino_t node, bool upgraded);
+				       fuse_ino_t node);
 /* If a background commit is in flight, returns true and calls `done` after that
  * commit. */
 bool write_handle_await_background(struct write_handle *p, fs_done_fn done,

@@ -30,7 +30,6 @@ struct writeback {
 	enum writeback_state state;
 	struct timer timer;
 	struct writeback_call *call; /* in state WRITEBACK_ASKING */
-	bool upgraded;               /* from the master's write plan */
 	uint64_t due_ms;
 
 	unsigned edits; /* in flight */
@@ -78,7 +77,7 @@ static void writeback_on_gap(struct timer *t)
 	struct writeback *w = container_of(t, struct writeback, timer);
 
 	w->state = WRITEBACK_CLEAN;
-	write_handle_commit_in_background(w->writes, w->node, w->upgraded);
+	write_handle_commit_in_background(w->writes, w->node);
 }
 
 static void writeback_await_gap(struct writeback *w)
@@ -96,18 +95,15 @@ static void writeback_await_gap(struct writeback *w)
 			 at_ms > now_ms ? at_ms - now_ms : 0, writeback_on_gap);
 }
 
-static void writeback_on_plan(struct cluster_call *call, int code,
-			      const void *reply)
+static void writeback_on_plan(struct cluster_call *call, int code, const void *)
 {
 	struct writeback_call *c =
 		container_of(call, struct writeback_call, call);
-	const struct plan_write_reply *p = reply;
 	struct writeback *w = c->owner;
 
 	if (w) {
 		w->call = NULL;
 		w->state = code ? WRITEBACK_CLEAN : WRITEBACK_DUE;
-		w->upgraded = !code && p->plan.upgraded;
 		w->due_ms = loop_now_ms(w->writes->env->loop);
 		if (code)
 			writeback_schedule(w);

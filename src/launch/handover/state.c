@@ -18,9 +18,9 @@
 #include "launch/role.h"
 #include "launch/service.h"
 #include "runtime/config/once.h"
+#include "wire/version.h"
 
 #define INHERIT_OPTION "--inherit="
-#define OLDEST_RELEASE "0.9.0" /* whose processes this one takes over */
 
 /* ---- releases ---- */
 
@@ -171,8 +171,9 @@ int state_check(const struct message *m, struct err *err)
 		return err_set(
 			err, -EPROTO,
 			"acached " PACKAGE_VERSION " cannot take over from "
-			"release %s; upgrade to " OLDEST_RELEASE " first, or "
-			"stop the node and start it again with this release",
+			"release " REFUSED_RELEASE " or older, and found %s: "
+			"upgrade to " OLDEST_RELEASE " first, or stop the "
+			"node and start it again with this release",
 			release);
 	return handover_version_check(message_number(m, "version"), err);
 }

@@ -108,16 +108,10 @@ static const char *file_message(const struct load_file *f, const char *text,
 	return room->msg;
 }
 
-/* A worker of release 0.9.0 gives no reason. */
 static void file_refused(struct load_file *f, const struct load_outcome *o)
 {
 	struct err room;
-	const char *text = file_message(
-		f,
-		o->message[0] ? o->message
-			      : "a worker did not cache the whole file; "
-				"`acached fs explain` gives the reason",
-		&room);
+	const char *text = file_message(f, o->message, &room);
 
 	if (o->full && f->file.job->room)
 		job_file_end(&f->file, ERR_NOT_ADMITTED, text);

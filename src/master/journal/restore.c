@@ -2,7 +2,7 @@
  * Restores a backup into an empty state directory.
  *
  * The whole image is read and verified.  It is migrated if its format is older
- * than FORMAT_0_9, gets the new cluster's UUID, and is written as a
+ * than FORMAT_SERVED, gets the new cluster's UUID, and is written as a
  * checkpoint.  Raft's files for a log that starts at that
  * checkpoint are created in `raft_dir`.part.  Renaming that directory commits
  * the restore.  After a crash before the rename, the next attempt starts over.
@@ -110,12 +110,12 @@ static int make_log(const struct backup *b, int dir, raft_id member)
 static void migrate_image(struct namespace *ns, const struct backup *b)
 {
 	struct journal_record step = format_step_record(
-		format_last_step(FORMAT_0_9), (schema_str){ "", 0 });
+		format_last_step(FORMAT_SERVED), (schema_str){ "", 0 });
 	struct namespace_result res;
 
 	step.stamp.time_ms = b->made_ms;
 	namespace_apply(ns, &step, &res);
-	assert(!res.code && namespace_format(ns) == FORMAT_0_9);
+	assert(!res.code && namespace_format(ns) == FORMAT_SERVED);
 }
 
 /* If outdated changes remain, the cluster gets an unrelated UUID.  Its workers
@@ -130,7 +130,7 @@ static void adopt_namespace(const struct restore *r, int fd,
 	uint8_t uuid[CLUSTER_ID_LEN];
 	struct err err;
 
-	if (format < FORMAT_0_9)
+	if (format < FORMAT_SERVED)
 		migrate_image(ns, b);
 	memcpy(uuid, random, sizeof(uuid));
 	cluster_id_derive(uuid, b->cluster);

@@ -130,7 +130,9 @@ bool leftovers_are_inherited(const struct leftovers *l)
 
 int leftovers_save_format(struct leftovers *l, uint32_t format, struct err *err)
 {
-	if (!leftovers_are_inherited(l))
+	/* Later formats log the same.  The file of an earlier migration, which
+	 * ended at FORMAT_0_9, must stay. */
+	if (!leftovers_are_inherited(l) || format >= FORMAT_0_9)
 		return 0;
 	l->format = format;
 	return old_format_save(l->state_dir, l->interrupted_ms, format, err);

@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
-#include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
 #include "ufs/driver.h"
 
@@ -234,15 +233,8 @@ static int mounts_add(struct mounts *m, const struct namespace *ns, uint32_t id,
 int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 		   struct storage **out, struct err *err)
 {
-	int rv = 0;
-
 	*out = map_get(&m->by_id, id);
-	if (!*out)
-		rv = mounts_add(m, ns, id, out, err);
-	if (!rv)
-		storage_keep_limits(*out,
-				    namespace_has_format(ns, FORMAT_0_10));
-	return rv;
+	return *out ? 0 : mounts_add(m, ns, id, out, err);
 }
 
 const struct storage_bulk *mounts_bulk(struct mounts *m,

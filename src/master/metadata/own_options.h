@@ -54,7 +54,7 @@ bool own_option_is_root(const struct mount_option *o);
 bool own_option_is_internal(const struct mount_option *o);
 
 /* The internal option that makes `auto` a mount's default sync interval.  A new
- * mount of a standing cluster gets it from FORMAT_0_10 on, and keeps it. */
+ * mount of a standing cluster gets it, and keeps it. */
 struct mount_option own_option_for_auto_sync(void);
 bool own_options_default_to_auto_sync(const struct namespace *ns,
 				      uint32_t mount);

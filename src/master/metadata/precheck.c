@@ -17,7 +17,6 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/tree/restored.h"
 #include "core/temp_name.h"
@@ -254,8 +253,7 @@ static bool load_for_remove(struct precheck *g, const struct remove_record *r)
 	    (v.flags & ATTR_UNCHECKED))
 		return load_entries(g, &v, true);
 	/* A stored directory can leave the cache without being empty. */
-	if (r->cache_only && v.persistence == PERSISTED &&
-	    namespace_has_format(tree(g), FORMAT_0_10))
+	if (r->cache_only && v.persistence == PERSISTED)
 		return false;
 	return r->what == REMOVE_DIRECTORY && load_entries(g, &v, false);
 }

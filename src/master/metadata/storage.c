@@ -57,11 +57,6 @@ void storage_show_links(struct storage *s)
 	s->has_link_objects = ufs_links_needed(s->uri);
 }
 
-void storage_keep_limits(struct storage *s, bool keeps)
-{
-	s->keeps_limits = keeps;
-}
-
 bool storage_has_link_objects(const struct storage *s)
 {
 	return s->has_link_objects;
@@ -278,7 +273,7 @@ static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		f->name = keep(&to, entries[i].name, strlen(entries[i].name));
 		f->version = keep(&to, st->version.bytes, st->version.len);
 		f->target = keep(&to, st->target, target_len(st));
-		if (r->scans || !r->keeps_limits)
+		if (r->scans)
 			f->mode = acl_limited_mode(f->mode);
 		if (r->stem && !st->mode)
 			f->mode = 0;
@@ -349,6 +344,7 @@ static void on_list(struct ufs_req *req, ssize_t result)
 	r->more = false;
 	if (result < 0) {
 		r->err = req->err;
+		r->is_rejected = req->is_rejected;
 	} else {
 		fill_page(r, req->entries, req->n_entries);
 		r->more = req->more;
@@ -543,7 +539,6 @@ void storage_begin(struct storage *s, struct storage_req *r, const char *path,
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
 	r->ufs.acl_limits = s->has_acls;
-	r->keeps_limits = s->keeps_limits;
 	if (s->has_acls && s->env.is_job)
 		r->ufs.own_rights = R_OK | X_OK | (s->is_writable ? W_OK : 0);
 	if (s->is_writable && !r->is_patient)

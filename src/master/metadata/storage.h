@@ -40,9 +40,6 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 /* Shows link objects as links, if the storage has none of its own
  * (ufs/ufs_links.h).  Call it before the first request. */
 void storage_show_links(struct storage *s);
-/* Whether found modes keep the limits of ACLs (base/acl_limits.h), which needs
- * FORMAT_0_10.  Otherwise the limits are applied to them. */
-void storage_keep_limits(struct storage *s, bool keeps);
 bool storage_has_link_objects(const struct storage *s);
 /* Lookups and listings then do not wait for the mount's retry time, because
  * writers have their own way through an outage (outage.h). */
@@ -102,6 +99,7 @@ struct storage_req {
 	bool unsettled;           /* some file is, as in struct ufs_stat */
 	bool distant;             /* as struct ufs_ops says */
 	bool unopened;            /* the driver could not be opened */
+	bool is_rejected;         /* list: as in struct ufs_req */
 	bool writes;              /* its kind of storage can be written */
 	schema_bytes acl;         /* of storage_read_acl() */
 	void (*done)(struct storage_req *r);
@@ -113,7 +111,7 @@ struct storage_req {
 	bool recursive; /* the storage can list recursively */
 	struct storage *storage;
 	char *path, *to, *stem;
-	bool both_ways, scans, keeps_limits;
+	bool both_ways, scans;
 	struct ufs_req ufs;
 	struct task task;
 };

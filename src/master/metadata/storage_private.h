@@ -17,7 +17,7 @@ struct storage {
 	unsigned n_options;
 	bool has_link_objects, is_writable;
 	bool has_keys; /* see storage_has_keys() */
-	bool can_check_paths, has_acls, keeps_limits;
+	bool can_check_paths, has_acls;
 	char *root_record; /* or NULL */
 	bool root_is_fixed;
 	struct ufs_throttling throttling;

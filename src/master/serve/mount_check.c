@@ -5,7 +5,6 @@
 #include <errno.h>
 
 #include "base/option.h"
-#include "core/namespace/format.h"
 #include "master/metadata/mount_origin.h"
 #include "master/metadata/own_options.h"
 
@@ -26,8 +25,7 @@ static int mount_check_scratch(const struct own_options *own, bool is_job,
 
 /* A secret that is not sealed must not reach the journal; the storage's driver
  * looks at its own options. */
-int mount_check_options(const struct namespace *ns,
-			const struct mount_request *req, bool is_job,
+int mount_check_options(const struct mount_request *req, bool is_job,
 			struct err *err)
 {
 	const struct mount_option *o;
@@ -56,12 +54,5 @@ int mount_check_options(const struct namespace *ns,
 			       "only the --ufs of a job takes the URI of a "
 			       "manifest: use `acached fs snapshot mount`");
 	rv = own_options_read(req->options.at, req->options.n, &own, err);
-	/* After a rollback, release 0.9.0 could not update the mount.  A job
-	 * sets its options anew in each run. */
-	if (!rv && own.sync_is_auto && !is_job &&
-	    !namespace_has_format(ns, FORMAT_0_10))
-		return err_set(err, ERR_NOT_FINALIZED,
-			       "acached.sync.interval=auto needs the new "
-			       "format: run `acached admin upgrade finalize`");
 	return rv ? rv : mount_check_scratch(&own, is_job, err);
 }

@@ -2,10 +2,8 @@
 #pragma once
 
 #include "base/err.h"
-#include "core/namespace/namespace.h"
 #include "wire/messages.h"
 
 /* `is_job`: the cluster is that of `acached run` or `acached mount`. */
-int mount_check_options(const struct namespace *ns,
-			const struct mount_request *req, bool is_job,
+int mount_check_options(const struct mount_request *req, bool is_job,
 			struct err *err) MUST_CHECK;

@@ -19,7 +19,6 @@
 #include "base/option.h"
 #include "base/path.h"
 #include "base/snapshot_mount.h"
-#include "core/namespace/format.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
@@ -394,8 +393,7 @@ static void *mount_attach_sync_default(struct term *t, struct mount_record *r)
 
 	if (find_mount(t, &r->path, &v)
 		    ? !own_options_default_to_auto_sync(tree(t), v.id)
-		    : !t->o.syncs_new_mounts ||
-			      !namespace_has_format(tree(t), FORMAT_0_10))
+		    : !t->o.syncs_new_mounts)
 		return NULL;
 	options = mem_array(r->options.n + 1, sizeof(*options));
 	for (size_t i = 0; i < r->options.n; i++)
@@ -457,6 +455,8 @@ static void mount_refuse(struct mount_op *op, struct storage_req *probe)
 			 uri->ptr);
 	if (probe->code != -EAGAIN) /* The command waits out a rate limit. */
 		log_warn("mount rejected", "error=\"%s\"", probe->err.msg);
+	if (probe->code == -EIO && probe->is_rejected && !op->changes)
+		probe->code = probe->err.code = -EREMOTEIO; /* wire/mounts.h */
 	rpc_fail_err(op->call, probe->code, &probe->err);
 	mount_end(op);
 }
@@ -509,27 +509,6 @@ static void on_probed(struct storage_req *probe)
 	} else {
 		journal_mount(op);
 	}
-}
-
-/* Up to release 0.3.0, a worker has no place, and cannot read a snapshot. */
-static int check_workers(struct term *t, const struct mount_request *req,
-			 struct err *err)
-{
-	struct mount_view there;
-
-	if (!uri_is_snapshot(req->uri.ptr, req->uri.len) ||
-	    find_mount(t, &req->path, &there))
-		return 0;
-	for (size_t i = 0; i < t->workers.n; i++) {
-		const struct known_worker *k = t->workers.at[i];
-
-		if (k->live && !k->retired && !k->place)
-			return err_set(err, -EINVAL,
-				       "worker %u on %s is too old to read "
-				       "snapshots: upgrade or decommission it",
-				       k->id, k->host);
-	}
-	return 0;
 }
 
 static void mount_probe(struct mount_op *op);
@@ -599,9 +578,7 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 		journal_mount(op);
 		return;
 	}
-	rv = mount_check_options(tree(t), req, t->o.most_workers != 0, &err);
-	if (!rv)
-		rv = check_workers(t, req, &err);
+	rv = mount_check_options(req, t->o.most_workers != 0, &err);
 	if (!rv)
 		rv = mount_keep_pin(op, &err);
 	if (rv) {

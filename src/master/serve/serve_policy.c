@@ -7,7 +7,6 @@
 
 #include "base/mem.h"
 #include "base/size.h"
-#include "core/namespace/format.h"
 #include "core/namespace/policy/rules.h"
 #include "master/policy/pin_space.h"
 #include "master/serve/serve.h"
@@ -138,15 +137,12 @@ static void reject_large_pin(const struct rule_op *op)
 	text_size(has, sizeof(has), space->capacity.usable);
 	rpc_fail(op->call, -ENOSPC,
 		 "not enough cache space: the pin needs %s, %s are already "
-		 "pinned, and the workers have %s%s; %s",
-		 below, pinned, has, space->tiers ? " in these tiers" : "",
-		 space->capacity.total
-			 ? "to pin a part, finalize the upgrade with "
-			   "`acached admin upgrade finalize`"
-			 : "name other tiers, or add cache space");
+		 "pinned, and the workers have %s%s; name other tiers, or add "
+		 "cache space",
+		 below, pinned, has, space->tiers ? " in these tiers" : "");
 }
 
-/* A pin that does not fit becomes partial, which needs FORMAT_0_10.  Without
+/* A pin that does not fit becomes partial.  Without
  * workers the capacity is unknown, and the pin is whole whatever its size. */
 static void on_space_measured(struct pin_space *space)
 {
@@ -163,10 +159,8 @@ static void on_space_measured(struct pin_space *space)
 			 "changed; pin again when the storage can be listed: "
 			 "%s",
 			 space->err.msg);
-	} else if (op->is_partial &&
-		   /* Tiers that no worker has can keep nothing. */
-		   (!space->capacity.total ||
-		    !namespace_has_format(tree(op), FORMAT_0_10))) {
+	} else if (op->is_partial && !space->capacity.total) {
+		/* Tiers that no worker has can keep nothing. */
 		reject_large_pin(op);
 	} else {
 		submit_rule(op);

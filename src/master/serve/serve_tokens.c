@@ -28,8 +28,7 @@ enum {
 
 /*
  * This release always requires TLS, whatever policy is stored.  But the journal
- * accepts a restricted token only after a record that requires TLS, and a
- * leader of 0.9.0 follows the stored policy after a rollback.
+ * accepts a restricted token only after a record that requires TLS.
  */
 
 struct tls_op {

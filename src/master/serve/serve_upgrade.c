@@ -26,8 +26,8 @@ bool masters_all_know(void *owner, enum journal_type type)
 	uint32_t records;
 	unsigned i;
 
-	/* The migration has its own rule (master/state/migration.h). */
-	if (type == JOURNAL_finalize_0_9)
+	/* Every master can apply the records of a migration. */
+	if (m->migration.done)
 		return true;
 	/* The journal's first record comes before it has returned. */
 	for (i = 0; m->journal && journal_member(m->journal, i, &member); i++) {
@@ -73,7 +73,7 @@ static void upgrade_reply_state(struct term *t, struct rpc_call *call)
 	const uint32_t needed = format_last_step(FORMAT_NEWEST)->record;
 	struct upgrade_reply reply = {
 		.format = namespace_format(ns),
-		.finalized = true,
+		.finalized = namespace_has_format(ns, FORMAT_NEWEST),
 		.older.at = older,
 		.silent.at = silent,
 		.newest = FORMAT_NEWEST,

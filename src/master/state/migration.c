@@ -14,8 +14,6 @@
 #include "runtime/report/log.h"
 
 #define RETRY_MS 200
-/* A running member replies to each of the leader's heartbeats. */
-#define SILENT_MS (2 * JOURNAL_ELECTION_MS)
 
 static void migration_continue(struct master *m);
 
@@ -29,76 +27,6 @@ static void migration_retry_later(struct master *m)
 	loop_timer_start(m->o.loop, &m->migration.retry, RETRY_MS,
 			 migration_on_retry);
 }
-
-/* ---- masters of older releases ---- */
-
-static bool migration_has_new_majority(const struct master *m)
-{
-	struct journal_member member;
-	unsigned voters = 0, upgraded = 0;
-
-	for (unsigned i = 0; journal_member(m->journal, i, &member); i++) {
-		voters += member.votes;
-		upgraded +=
-			member.votes &&
-			(member.self || peers_records(m->peers, member.id) >=
-						JOURNAL_finalize_0_9);
-	}
-	return 2 * upgraded > voters;
-}
-
-/* Finds a voter that reports a release before 0.9.0, and prefers a running one.
- * One that has fallen silent counts only if there is no majority without it. */
-static bool migration_find_old_member(const struct master *m,
-				      struct journal_member *out)
-{
-	const bool has_majority = migration_has_new_majority(m);
-	struct journal_member member;
-	bool found = false;
-
-	for (unsigned i = 0; journal_member(m->journal, i, &member); i++) {
-		const uint32_t records = peers_records(m->peers, member.id);
-		const bool is_silent =
-			peers_silent_ms(m->peers, member.id) > SILENT_MS;
-
-		if (member.self || !member.votes || !records ||
-		    records >= JOURNAL_finalize_0_9 ||
-		    (is_silent && has_majority))
-			continue;
-		if (!found || !is_silent)
-			*out = member;
-		found = true;
-	}
-	return found;
-}
-
-static void migration_on_transfer(struct journal_transfer *, int code)
-{
-	log_info("leadership transfer to an older master ended", "ok=%d",
-		 code == 0);
-}
-
-static void migration_refuse(struct master *m, const struct journal_member *old)
-{
-	struct migration *g = &m->migration;
-	const bool is_first = !g->refusal.code;
-
-	err_set(&g->refusal, ERR_NOT_LEADER,
-		"this master does not lead, because the master at %s runs a "
-		"release before 0.9.0: upgrade all masters to 0.9.0 first, or "
-		"stop that master",
-		member_address(&m->roster, old));
-	if (is_first)
-		log_warn("cannot migrate the cluster's state", "error=\"%s\"",
-			 g->refusal.msg);
-	g->transfer =
-		(struct journal_transfer){ old->id, migration_on_transfer };
-	if (journal_transfer_leadership(m->journal, &g->transfer) == 0)
-		log_info("transferring leadership", "member=%016llx", old->id);
-	migration_retry_later(m);
-}
-
-/* ---- the steps ---- */
 
 static void migration_end(struct master *m, int code, const struct err *err)
 {
@@ -137,21 +65,15 @@ static void migration_submit(struct master *m, struct journal_record record)
 static void migration_raise_format(struct master *m, uint32_t format)
 {
 	static const char reason[] = "the leader has migrated an older format";
-	struct journal_member old;
 	struct err err;
 
-	if (migration_find_old_member(m, &old)) {
-		migration_refuse(m, &old);
-		return;
-	}
-	m->migration.refusal.code = 0;
 	if (m->o.leftovers &&
 	    leftovers_save_format(m->o.leftovers, format, &err)) {
 		migration_end(m, err.code, &err);
 		return;
 	}
 	migration_submit(
-		m, format_step_record(format_last_step(FORMAT_0_9),
+		m, format_step_record(format_last_step(FORMAT_SERVED),
 				      (schema_str){ reason, strlen(reason) }));
 }
 
@@ -172,7 +94,7 @@ static void migration_continue(struct master *m)
 	assert(m->migration.done);
 	if (m->migration.is_writing) /* a record of an earlier term */
 		return;
-	if (format < FORMAT_0_9) {
+	if (format < FORMAT_SERVED) {
 		migration_raise_format(m, format);
 	} else if (migration_needs_tls_policy(m)) {
 		m->migration.has_tried_tls = true;
@@ -199,7 +121,6 @@ void migration_begin(struct master *m, migration_done *done)
 void migration_cancel(struct master *m)
 {
 	m->migration.done = NULL;
-	m->migration.refusal.code = 0;
 	m->migration.has_tried_tls = false;
 	loop_timer_stop(&m->migration.retry);
 }

@@ -18,8 +18,6 @@ void master_refuse(const struct master *m, struct rpc_call *call)
 		rpc_fail(call, ERR_NOT_LEADER, "%s", master_removed_text);
 	else if (journal_waits_for_space(m->journal))
 		rpc_fail(call, ERR_NOT_LEADER, "%s", master_no_space_text);
-	else if (m->migration.refusal.code)
-		rpc_fail(call, ERR_NOT_LEADER, "%s", m->migration.refusal.msg);
 	else if (m->leader)
 		rpc_fail(call, ERR_NOT_LEADER, "the leader is at %s",
 			 m->leader);

@@ -190,8 +190,7 @@ int workers_identify(const struct known_worker *k,
 {
 	const uint64_t silent_ms = loop_now_ms(k->w->o.loop) - k->seen_ms;
 
-	/* Release 0.3.0 cannot take a new uuid, so a newer one yields to it. */
-	if (req->life == k->life || (k->place && !req->place))
+	if (req->life == k->life)
 		return 0;
 	/* A process that was replaced or disowned is still running. */
 	if ((k->live || !k->life) && req->life && req->life == k->former_life)

@@ -22,7 +22,6 @@ static const struct known_reason {
 } known[] = {
 	{ "BlobNotFound", -ENOENT, NULL },
 	{ "PathNotFound", -ENOENT, NULL },
-	/* cli/fs/cmd_mount.c matches "check the container's name". */
 	{ "ContainerNotFound", -EIO, "check the container's name" },
 	{ "FilesystemNotFound", -EIO, "check the container's name" },
 	{ "InvalidResourceName", -EIO, "check the container's name" },

@@ -186,7 +186,6 @@ bool gcs_demands_project(int status, const char *body)
 
 static const char *advice_for(int status, const char *message, bool anonymous)
 {
-	/* cli/fs/cmd_mount.c matches "check the bucket's name". */
 	if (status == 404)
 		return "; check the bucket's name and gs.endpoint";
 	if (gcs_demands_project(status, message))

@@ -64,8 +64,10 @@ static void op_on_call(struct hdfs_call *c, int rv)
 	list_remove(&ended->link);
 	if (!op->failure)
 		rv = ended->take(op, c, rv, ended->arg);
-	if (rv)
+	if (rv && !op->failure) {
+		op->http.call.is_rejected = c->http.is_rejected;
 		op_fail(op, rv, c->http.err.msg);
+	}
 	hdfs_call_close(c);
 	free(ended);
 	if (!list_empty(&op->calls))

@@ -152,7 +152,7 @@ int http_call_stat(struct http_call *c, struct ufs_stat *st)
 static void http_call_make(struct http_call *c)
 {
 	c->received = 0;
-	c->checked = c->unranged = c->throttled = false;
+	c->checked = c->unranged = c->throttled = c->is_rejected = false;
 	c->refused = 0;
 	c->n_fields = 0;
 	text_clear(&c->text);
@@ -502,6 +502,7 @@ static void on_no_answer(struct http_call *c, int rv)
 	if (!c->ops->explain || c->req.explained)
 		rv = err_set(&c->err, -EIO, "%s", c->req.error);
 	err_set(&c->err, rv, "%s%s", c->err.msg, c->req.advice);
+	c->is_rejected = !c->req.retry;
 	if (c->req.retry)
 		http_call_interrupted(c);
 	else
@@ -521,6 +522,7 @@ static void on_error_response(struct http_call *c)
 {
 	const int status = c->req.answer.status;
 
+	c->is_rejected = true; /* unless it is retried */
 	if (c->ops->on_error) {
 		c->ops->on_error(c);
 		return;
@@ -791,6 +793,7 @@ void http_call_retry(struct http_call *c)
 
 	if (c->cancelled)
 		return;
+	c->is_rejected = false;
 	if (http_call_is_patient(c))
 		http_call_note_failure(c);
 	if (c->throttled && http_call_take_refusal(c))

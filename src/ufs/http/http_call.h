@@ -191,7 +191,8 @@ struct http_call {
 	};
 	struct text refusal; /* the body of an error response */
 	uint64_t received;
-	struct err err; /* does not name the object */
+	struct err err;   /* does not name the object */
+	bool is_rejected; /* as in struct ufs_req */
 
 	/* private */
 	struct http_storage *storage;

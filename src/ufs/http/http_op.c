@@ -341,6 +341,7 @@ void http_op_answer(struct http_op *op, ssize_t rv)
 		err_set(&req->err, (int)rv, "%s: %s", name.at,
 			why[0] ? why : err_text((int)rv));
 		text_close(&name);
+		req->is_rejected = op->call.is_rejected;
 	} else if (op->n_entries) {
 		req->entries = op->entries;
 		req->n_entries = op->n_entries;

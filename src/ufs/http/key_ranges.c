@@ -485,6 +485,7 @@ static void listing_on_page(struct ufs_req *req, ssize_t rv)
 	r->state = RANGE_IDLE;
 	if (rv && waiter && r == listing_head(g) && !r->n_pages) {
 		waiter->err = req->err;
+		waiter->is_rejected = req->is_rejected;
 		listing_end(g);
 		waiter->done(waiter, rv);
 		return;

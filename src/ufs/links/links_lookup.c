@@ -45,8 +45,10 @@ static void lookup_end(struct link_lookup *l, ssize_t result,
 {
 	struct ufs_req *req = l->req;
 
-	if (result < 0)
+	if (result < 0) {
 		req->err = *err;
+		req->is_rejected = l->plain.is_rejected;
+	}
 	req->state = NULL;
 	req->done(req, result);
 	while (l->n_strings)

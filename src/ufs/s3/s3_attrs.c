@@ -234,6 +234,7 @@ static void on_plain(struct ufs_req *plain, ssize_t rv)
 
 	if (rv) {
 		l->req->err = plain->err;
+		l->req->is_rejected = plain->is_rejected;
 		l->code = (int)rv;
 	} else {
 		l->n_entries = l->listing ? plain->n_entries : 1;

@@ -76,7 +76,6 @@ static const struct meaning {
 	{ "InvalidToken", NULL, -EACCES, OF_KEYS, "check aws.sessionToken" },
 	/* Gone with all that is cached of it, or only away: some storages
 	 * say so while their disks are. */
-	/* cli/fs/cmd_mount.c matches "check the bucket's name". */
 	{ "NoSuchBucket", NULL, -EIO, FINAL,
 	  "check the bucket's name and s3.endpoint" },
 	{ "NoSuchKey", NULL, -ENOENT, FINAL, NULL },
@@ -294,7 +293,6 @@ int s3_error_transport(struct err *err, const struct s3_config *c, int rv,
 			       "s3.endpoint if this persists",
 			       c->origin, sentence);
 	case -EPROTO:
-		/* cli/fs/cmd_mount.c matches "give s3.ca-file". */
 		return err_set(err, code,
 			       "%s: %s; if the server's certificate is signed "
 			       "by a private CA, give s3.ca-file the path of "

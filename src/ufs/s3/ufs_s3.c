@@ -219,6 +219,7 @@ static ssize_t name_error(struct op *op, ssize_t rv)
 	const struct s3_config *c = &op->call.s3->config;
 	const char *why = op->call.http.err.msg;
 
+	op->req->is_rejected = op->call.http.is_rejected;
 	return err_set(&op->req->err, (int)rv, "%s://%s/%s%s: %s", c->scheme,
 		       c->bucket, c->prefix, op->req->path,
 		       why[0] ? why : err_text((int)rv));

@@ -209,6 +209,7 @@ static void on_block_read(struct ufs_req *req, ssize_t result)
 
 		if (rv) {
 			q->req->err = req->err;
+			q->req->is_rejected = req->is_rejected;
 			query_end(q, rv);
 		} else {
 			query_run(q);

@@ -82,10 +82,7 @@ def test_a_cluster_with_held_changes_opens_without_loss(
     assert stored(s3, kept.BUCKET, kept.UNPERSISTED) == {
         kept.UNPERSISTED: kept.CACHED["s3/" + kept.UNPERSISTED]}
 
-    assert cluster.admin_json("upgrade")["format"] == \
-        released.format_of(release)
-    assert cluster.admin_json("upgrade finalize")["format"] == \
-        released.NEWEST_FORMAT
+    assert cluster.admin("upgrade").stdout == released.FINALIZED
     run, before = site.top / "s3/run", contents(kept.STORED, "run/")
     assert sorted(os.listdir(run)) == ["latest", "new name", "step-2"]
     assert stored(s3, kept.BUCKET, "run/") == before

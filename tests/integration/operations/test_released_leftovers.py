@@ -88,8 +88,10 @@ def assert_set_aside(node, before, contents):
     # These logged no versions, so only an object's date can tell.
     ("0.4.0 0.5.0", "<last/model", {}),
     ("0.4.0 0.5.0", "<last/extra", {}),
+    # A conflict drops the removals that wait for its file.
     ("0.4.0 0.5.0", "<last/exclusive", {
-        "last/exclusive": "other", "last/exclusive.conflict-ID": "exclusive"}),
+        "last/exclusive": "other", "last/exclusive.conflict-ID": "exclusive",
+        "old/model": "old/model", "stale": "stale"}),
     ("0.4.0 0.5.0", "-stale", {}),
     # These did not log what else a directory had.
     ("0.4.0 0.5.0 0.6.0", "+last/other", {"last/other": "other"}),
@@ -102,7 +104,7 @@ def test_a_released_save_is_stored(node, release, change, more):
 
 @cases("release", ("0.4.0 0.5.0",), ci=[("0.5.0",)])
 def test_the_old_format_outlasts_a_kill_after_the_migration(node, release):
-    """Judged as a job of format 11, the whole save would be set aside."""
+    """Judged as a job of format 12, the whole save would be set aside."""
     restore(node, release, kept.save, "<last/model")
     asked, killed = threading.Event(), threading.Event()
 

@@ -1,6 +1,6 @@
 """The current build opens the state and the backup of a cluster that ran a
 released version and had files written to it.  Nothing is lost, and the
-format rises above 11 only when the upgrade is finalized.
+first leader migrates the format.
 
 tests/lib/released_quorum.py creates the state."""
 
@@ -11,7 +11,7 @@ import pytest
 
 import acached
 import released_quorum as kept
-from released import NEWEST_FORMAT, assert_same, format_of
+from released import NEWEST_FORMAT, assert_same
 
 RELEASES = ["080668f", "8b01c33d", "b4a727e6", "e00690f1", "5f0e67af",
             "465326dc", "d5188cf6", "a4345bb1", "fec39f79_11", "fec39f79"]
@@ -57,10 +57,9 @@ def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how,
                      lambda: stored() == kept.files(), 90, 0.5)
 
     with open(site.top / "exclusive", "xb") as f:
-        f.write(b"ordinary writes keep the format")
+        f.write(b"new")
     site.run("fs", "persist", "/s3/exclusive")
-    assert site.json("admin", "upgrade")["format"] == format_of(release)
-    assert site.json("admin", "upgrade", "finalize")["format"] == NEWEST_FORMAT
+    assert site.json("admin", "upgrade")["format"] == NEWEST_FORMAT
     (site.top / "exclusive").unlink()
     site.run("admin", "fsck")
     cluster.stop()

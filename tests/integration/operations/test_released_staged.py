@@ -14,27 +14,24 @@ import released_staged as kept
 import s3proxy
 
 
-@pytest.mark.parametrize("release, how, finalize", [
-    ("e00690f1", "stopped", True), ("e00690f1", "killed", False),
-    pytest.param("5f0e67af", "stopped", False, marks=pytest.mark.full),
-    ("5f0e67af", "killed", False),
-    pytest.param("465326dc", "stopped", False, marks=pytest.mark.full),
-    ("465326dc", "killed", False),
-    pytest.param("d5188cf6", "stopped", False, marks=pytest.mark.full),
-    ("d5188cf6", "killed", False),
-    pytest.param("a4345bb1", "stopped", True, marks=pytest.mark.full),
-    ("a4345bb1", "killed", False),
-    ("fec39f79_11", "stopped", True),
-    pytest.param("fec39f79_11", "killed", False, marks=pytest.mark.full),
-    pytest.param("fec39f79", "stopped", False, marks=pytest.mark.full),
-    ("fec39f79", "killed", False)])
-def test_a_released_step_is_published_in_order(cluster, rgw, release, how,
-                                               finalize):
+@pytest.mark.parametrize("release, how", [
+    ("e00690f1", "stopped"), ("e00690f1", "killed"),
+    pytest.param("5f0e67af", "stopped", marks=pytest.mark.full),
+    ("5f0e67af", "killed"),
+    pytest.param("465326dc", "stopped", marks=pytest.mark.full),
+    ("465326dc", "killed"),
+    pytest.param("d5188cf6", "stopped", marks=pytest.mark.full),
+    ("d5188cf6", "killed"),
+    pytest.param("a4345bb1", "stopped", marks=pytest.mark.full),
+    ("a4345bb1", "killed"),
+    ("fec39f79_11", "stopped"),
+    pytest.param("fec39f79_11", "killed", marks=pytest.mark.full),
+    pytest.param("fec39f79", "stopped", marks=pytest.mark.full),
+    ("fec39f79", "killed")])
+def test_a_released_step_is_published_in_order(cluster, rgw, release, how):
     released.install_state(cluster, release + kept.SUFFIX, how)
     cluster.start("-o", "writable")
     kept.assert_files(cluster)
-    if finalize:
-        cluster.admin("upgrade finalize")
 
     s3 = released.fill_bucket(rgw, kept.BUCKET, kept.OLD_SHARD)
     for name, target in kept.LINKS.items():

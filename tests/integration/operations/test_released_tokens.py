@@ -52,8 +52,6 @@ def test_a_cluster_with_tokens_opens_without_loss(cluster, rgw, how):
         cluster.fs("persist", "/s3/" + name, seconds=120)
         stored = s3.get_object(Bucket=kept.BUCKET, Key=name)["Body"].read()
         assert stored == kept.files()[name], name
-    assert cluster.admin_json("upgrade")["format"] == 11
-    assert cluster.admin_json("upgrade finalize")["format"] == \
-        released.NEWEST_FORMAT
+    assert cluster.admin("upgrade").stdout == released.FINALIZED
     site.read(kept.files())
     cluster.admin("fsck")

@@ -135,13 +135,15 @@ def test_omitted_options_are_kept_while_the_storage_is_down(
     end(cluster)
 
 
+@pytest.mark.parametrize("status, code", [(404, "NoSuchBucket"),
+                                          (400, "InvalidRequest")])
 def test_options_that_lead_to_another_storage_are_dropped(
-        up, cluster, bucket, tree):
+        up, cluster, bucket, tree, status, code):
     up()
     before = cluster.fs_json("mount")
     end(cluster)
-    bucket.proxy.inject({"fault": "status", "status": 404,
-                         "code": "NoSuchBucket", "kind": "any"})
+    bucket.proxy.inject({"fault": "status", "status": status, "code": code,
+                         "kind": "any"})
     p = up(bucket.proxy.endpoint + "/")
     assert "with the previous options" in p.stderr
     assert cluster.fs_json("mount") == before

@@ -290,9 +290,8 @@ def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
 
 
 @pytest.mark.timeout(900)  # It may build the release.
-@pytest.mark.parametrize("commit", released.WORKERS)
-def test_an_old_worker_destroys_nothing_and_keeps_writing(clusters, commit):
-    release, why = released.program(commit)
+def test_an_old_worker_destroys_nothing_and_keeps_writing(clusters):
+    release, why = released.program(released.PREVIOUS)
     if not release:
         pytest.skip(why)
     c = clusters()

@@ -7,7 +7,6 @@ import time
 
 import pytest
 import released
-from acached import wait_for
 from amazon_s3 import AmazonS3
 from rgw import free_ports
 from test_lone_writer import Job
@@ -256,15 +255,10 @@ def test_a_change_long_before_is_no_conflict(site):
                          "was-file": "3\n"})
 
 
-@pytest.fixture(params=released.WORKERS)
-def release(request):
-    return request.param
-
-
 @pytest.fixture
-def mixed(cluster, workdir, release):
-    """A finalized cluster whose only worker runs an older release."""
-    old, why = released.program(release)
+def mixed(cluster, workdir):
+    """A cluster whose only worker runs the last release."""
+    old, why = released.program(released.PREVIOUS)
     if not old:
         pytest.skip(why)
     new, cluster.program = cluster.program, old
@@ -273,23 +267,13 @@ def mixed(cluster, workdir, release):
     cluster.program = new
     master.kill()
     master.start("master", "--set", "master.listen=" + cluster.master)
-    cluster.admin("upgrade finalize")
     site = Directory(new, workdir)
     cluster.fs("mount", "--writable", "/m", site.top.as_uri())
     cluster.wait_workers(1)
     return site
 
 
-def add_the_missing_worker(cluster, release):
-    """The changes wait if the old worker cannot check their conditions."""
-    if release != released.RELEASE_0_9:
-        return
-    wait_for("the old worker is reported", lambda: "runs an older release"
-             in cluster.admin("report").stdout)
-    cluster.worker_node("new")
-
-
-def test_an_old_worker_replaces_no_later_object(cluster, mixed, release):
+def test_an_old_worker_replaces_no_later_object(cluster, mixed):
     """It has the only copy of the file that replaces a link."""
     mixed.link("replaced", "first")
     at = pathlib.Path(cluster.fuse_node("f", "-o", "writable").at("m"))
@@ -298,18 +282,16 @@ def test_an_old_worker_replaces_no_later_object(cluster, mixed, release):
     (at / "new").symlink_to("ours")
     (at / "tmp").write_text("file")
     (at / "tmp").rename(at / "replaced")
-    add_the_missing_worker(cluster, release)
     cluster.fs("persist", "/m")
     assert_stored(mixed, {"new": THEIRS, "new.conflict": "-> ours",
                           "replaced": "file"})
 
 
-def test_an_old_worker_removes_no_later_file(cluster, mixed, release):
+def test_an_old_worker_removes_no_later_file(cluster, mixed):
     (mixed.top / "tree").mkdir()
     mixed.put("tree/seen")
     cluster.fs("ls", "/m/tree")
     mixed.put("tree/later")
     cluster.fs("rm", "-R", "/m/tree")
-    add_the_missing_worker(cluster, release)
     cluster.fs("persist", "/m")
     assert os.listdir(mixed.top / "tree") == ["later"]

@@ -149,8 +149,7 @@ def test_a_peer_without_tls_is_refused_with_the_upgrade_step(cluster):
     with socket.create_connection((host, int(port)), timeout=60) as s:
         s.sendall(struct.pack(">II", len(frame), 0) + frame)
         answer = s.makefile("rb").read()
-    reason = ("the worker runs release 0.2.0 or older, which has no TLS: "
-              "upgrade it to 0.9.0 or later")
+    reason = "the worker runs release 0.9.0 or older: upgrade it to 0.10.0"
     assert reason.encode() in answer
     acached.wait_for("the refusal is logged",
                      lambda: reason in cluster.log_text())

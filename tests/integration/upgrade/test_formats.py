@@ -12,9 +12,7 @@ import released
 import released_quorum
 
 NEWEST = released.NEWEST_FORMAT
-BY_COMMAND = "an administrator ran `admin upgrade finalize`"
-IN_FORMAT_11 = released.RELEASE_0_9, released.PREVIOUS_11
-MIGRATED = 11, "the leader has migrated an older format"
+MIGRATED = NEWEST, "the leader has migrated an older format"
 
 
 def doctor(cluster):
@@ -53,36 +51,29 @@ def test_a_new_cluster_needs_no_finalizing(cluster, release):
 
 @pytest.mark.parametrize("release", [
     "a02107b", "080668f", "8b01c33d", "b4a727e6", "e00690f1", "5f0e67af",
-    released.RELEASE_0_8, *IN_FORMAT_11])
-def test_a_leader_migrates_to_format_11_and_no_further(cluster, release):
+    released.RELEASE_0_8, released.RELEASE_0_9, released.PREVIOUS_11])
+def test_a_leader_migrates_before_it_serves(cluster, release):
     released.install_state(cluster, release)
     cluster.start(mountpoint=False)
     assert cluster.admin_json("upgrade") == {
-        "format": 11, "finalized": True, "rollback_to": "0.9.0", "older": [],
+        "format": NEWEST, "finalized": True, "rollback_to": None, "older": [],
         "silent": []}
-    found = doctor(cluster)
-    assert found["level"] == "warning" and "upgrade finalize" in found["mend"]
-    assert found["found"].startswith(
-        "format 12 is not finalized, so a rollback to 0.9.0 is possible; "
-        "these features wait: ")
     cluster.admin("token create", "--role", "client", "--read-only")
-    status = cluster.admin_json("upgrade finalize")
-    assert (status["format"], status["rollback_to"]) == (NEWEST, None)
+    assert cluster.admin("upgrade finalize").stdout == released.FINALIZED
     assert doctor(cluster)["found"] == "finalized"
     acached.wait_for("the worker knows it", lambda:
                      '"cluster format" format=%d' % NEWEST in
                      cluster.log_text())
     cluster.stop()
     cluster.start(mountpoint=False)  # It applies the same records again.
-    assert_traces(cluster, *[MIGRATED] * (release not in IN_FORMAT_11),
-                  (NEWEST, BY_COMMAND))
+    assert_traces(cluster, MIGRATED)
 
 
 def test_a_migration_leaves_a_trace_on_every_master(cluster):
     site = released_quorum.Site(cluster)
     site.unpack("080668f", "stopped")
     site.start_again()
-    assert site.json("admin", "upgrade")["format"] == 11
+    assert site.json("admin", "upgrade")["format"] == NEWEST
     for node in site.masters.nodes.values():
         (line,) = acached.wait_for("the audit line",
                                    lambda node=node: audited(node.state))

@@ -364,13 +364,12 @@ class Unpersisted:
         site.upload(name + "/" + file
                     for file in ("appended", "contested", "replaced"))
         site.mount(name, "--writable", "--write-type=must_cache")
-        is_finalized = site.format() == released.NEWEST_FORMAT
         self.write("new", "wb", contested=False)
         self.write("appended", "ab", contested=False)
         self.write("exclusive", "xb", contested=True)
         self.write("contested", "ab", contested=True)
         for file in "large", "replaced":  # Format 12 implies a condition.
-            self.write(file, "wb", contested=is_finalized)
+            self.write(file, "wb", contested=True)
         self.assert_only_on_node()
 
     def write(self, file, mode, contested):
@@ -476,27 +475,19 @@ def test_leaders_are_killed_in_every_round(site, old, program):
 @pytest.mark.failover
 @pytest.mark.parametrize("workers", [2])
 @pytest.mark.parametrize("seed", seeds("1"))
-@pytest.mark.parametrize("release", released.WORKERS)
-def test_an_old_worker_keeps_its_unpersisted_files(site, old, program, release):
-    """That release has created the cluster, whose format stays until the end.
-    One host stays on that release even longer."""
-    oldest, _ = released.program(release)
-    for node in site.nodes:
-        node.install(oldest)
+def test_an_old_worker_keeps_its_unpersisted_files(site, old, program):
+    """One host stays on the last release until the end."""
     for node in site.masters:
         node.sh("echo 'replication.durable: 1' >>/etc/acached/acached.conf")
     site.start()
     # A mountpoint's write type would override that of a mount.
     last = next(node for node in site.clients if node.options == "writable")
     order = [node for node in site.upgrade_order() if node is not last]
-    if oldest != old:
-        site.roll(order, old, kills=False)
     mixed, rolled_back, finalized, upgraded = saves = [
         Unpersisted(site, last, name)
         for name in ("mixed", "rolled-back", "finalized", "upgraded")]
 
     site.roll(order, program)
-    assert site.format() == released.format_of(release)
     mixed.persist()
     site.roll(order[::-1], old)
     rolled_back.persist()

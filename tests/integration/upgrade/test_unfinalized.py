@@ -1,5 +1,5 @@
 """A running cluster of the last release that was never finalized is upgraded
-under jobs, and rolled back.  It stays in format 11.
+under jobs, and rolled back.  The first new leader migrates it to format 12.
 
 Such a cluster comes from opening the state of an older release with it."""
 
@@ -7,6 +7,7 @@ import pathlib
 
 import pytest
 
+import acached
 import released
 import released_quorum
 from handover import Installed, Jobs, hand_over
@@ -41,7 +42,8 @@ def assert_same_files(one, other):
 @pytest.mark.parametrize("state", [
     "e00690f1", *(pytest.param(state, marks=pytest.mark.full) for state in (
         "8b01c33d", released.RELEASE_0_8, released.RELEASE_0_9))])
-def test_jobs_outlast_a_rollback_in_each_format(cluster, installed, old, state):
+def test_jobs_outlast_the_migration_and_a_rollback(cluster, installed, old,
+                                                   state):
     def current_format():
         return cluster.admin_json("upgrade")["format"]
 
@@ -55,20 +57,16 @@ def test_jobs_outlast_a_rollback_in_each_format(cluster, installed, old, state):
                 readers_of_old_versions(cluster, top):
             assert ": %s -> " % VERSION in hand_over(cluster, installed,
                                                      cluster.program)
-        assert current_format() == 11
-        assert cluster.admin_json("upgrade")["rollback_to"] == "0.9.0"
+        assert cluster.admin("upgrade").stdout == released.FINALIZED
         jobs.advance()
 
         assert " -> " + VERSION in hand_over(cluster, installed, old)
-        assert current_format() == 11
+        assert current_format() == released.NEWEST_FORMAT
         jobs.advance()
         cluster.admin("fsck")
 
         hand_over(cluster, installed, cluster.program)
-        assert cluster.admin("upgrade finalize").stdout == released.FINALIZED
         jobs.advance()
-        assert " -> " + VERSION in hand_over(cluster, installed, old)
-        assert current_format() == released.NEWEST_FORMAT
     cluster.fs("persist", "/d")
     assert_same_files(top, cluster.storage)
     for name, size in released.FILES.items():
@@ -79,7 +77,7 @@ def test_jobs_outlast_a_rollback_in_each_format(cluster, installed, old, state):
 
 
 @pytest.mark.failover
-def test_masters_of_both_releases_lead_in_format_11(cluster, installed, old):
+def test_a_new_leader_migrates_beside_old_masters(cluster, installed, old):
     def install(program, *nodes):
         installed.install(program)
         for node in nodes:
@@ -104,14 +102,17 @@ def test_masters_of_both_releases_lead_in_format_11(cluster, installed, old):
 
         masters.transfer(upgraded)
         jobs.advance()
-        assert current_format() == 11
+        assert current_format() == released.NEWEST_FORMAT
+        acached.wait_for("every master has logged it", lambda: all(
+            released.FINALIZED_IN_LOG in
+            pathlib.Path(node.started.log).read_text()
+            for node in masters.nodes.values()))
         masters.transfer(last)
         jobs.advance()
-        assert current_format() == 11
 
         install(old, site.fuse, site.worker, masters[upgraded])
         masters.transfer(upgraded)
-        assert current_format() == 11
+        assert current_format() == released.NEWEST_FORMAT
     site.run("fs", "persist", "/d")
     assert_same_files(top, cluster.storage)
     for name in released_quorum.WRITTEN:  # Their storage is down.

@@ -25,7 +25,6 @@ static void the_previous_release_is_taken_over(void **)
 {
 	struct err err;
 
-	assert_int_equal(check_state_of("0.9.0", &err), 0);
 	assert_int_equal(check_state_of("0.10.0", &err), 0);
 	assert_int_equal(check_state_of("1.0.0", &err), 0);
 }
@@ -35,9 +34,9 @@ static void an_earlier_one_is_told_the_step(void **)
 	struct err err;
 
 	assert_int_equal(check_state_of("0.3.0", &err), -EPROTO);
-	assert_int_equal(check_state_of("0.8.0", &err), -EPROTO);
-	assert_non_null(
-		strstr(err.msg, "from release 0.8.0; upgrade to 0.9.0"));
+	assert_int_equal(check_state_of("0.9.0", &err), -EPROTO);
+	assert_non_null(strstr(
+		err.msg, "0.9.0 or older, and found 0.9.0: upgrade to 0.10.0"));
 }
 
 TEST_MAIN(TEST(the_previous_release_is_taken_over),

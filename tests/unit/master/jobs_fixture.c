@@ -26,6 +26,7 @@ static struct load_result load_one(struct fake_worker *w, uint64_t id,
 	if (w->parts > 0) {
 		w->parts--;
 		r.complete = false;
+		r.message = str("did not cache the whole file");
 	}
 	if (w->failing > 0) {
 		w->failing--;

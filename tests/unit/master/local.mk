@@ -94,6 +94,7 @@ check_PROGRAMS += %D%/test_older_workers
 %C%_test_older_workers_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=rpc_server_new
 check_PROGRAMS += %D%/test_other_writer
 %C%_test_other_writer_SOURCES = %D%/test_other_writer.c $(PERSIST_FIXTURE)
+%C%_test_other_writer_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=migration_begin
 %C%_test_other_writer_LDADD = $(PERSIST_LIBS)
 check_PROGRAMS += %D%/test_tree_walk
 %C%_test_tree_walk_SOURCES = %D%/test_tree_walk.c $(PERSIST_FIXTURE)
@@ -216,13 +217,12 @@ check_PROGRAMS += %D%/test_health_monitor
 check_PROGRAMS += %D%/test_quorum_upgrade
 %C%_test_quorum_upgrade_SOURCES = %D%/test_quorum_upgrade.c $(QUORUM_FIXTURE)
 %C%_test_quorum_upgrade_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=peers_records \
-	-Wl,--wrap=journal_record_needs
+	-Wl,--wrap=journal_record_needs -Wl,--wrap=migration_begin
 %C%_test_quorum_upgrade_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_migration
 %C%_test_migration_SOURCES = %D%/test_migration.c $(QUORUM_FIXTURE)
-%C%_test_migration_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=peers_records \
-	-Wl,--wrap=format_step_record -Wl,--wrap=migration_begin \
-	-Wl,--wrap=journal_member
+%C%_test_migration_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=format_step_record \
+	-Wl,--wrap=migration_begin
 %C%_test_migration_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_quorum_forgetting
 %C%_test_quorum_forgetting_SOURCES = %D%/test_quorum_forgetting.c $(QUORUM_FIXTURE)

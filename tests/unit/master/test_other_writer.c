@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "master/state/migration.h"
 #include "wire/format.h"
 
 enum { OLD_MS = 6000, SLOW_MS = 10000, LONG_MS = 40000, THEIRS = 77 };
@@ -159,12 +160,24 @@ static void finalize(uint32_t format)
 	assert_int_equal(await(), 0);
 }
 
+typeof(migration_begin) __real_migration_begin, __wrap_migration_begin;
+
+/* Lets a test make the pending changes of a cluster that is not migrated. */
+void __wrap_migration_begin(struct master *m, migration_done *done)
+{
+	if (old_format)
+		done(m, 0, NULL);
+	else
+		__real_migration_begin(m, done);
+}
+
 static void a_removal_from_before_the_upgrade_is_no_conflict(void **state)
 {
 	enum { LARGE = 2 << 20 };
 
 	for (unsigned tree = 0; tree < 2; tree++) {
 		start_variant(state, tree);
+		finalize(FORMAT_0_9);
 		store_old_files();
 		write_file("other", 1, 10, BOTH); /* It holds the removal. */
 		take_away(tree ? "d" : "d/f", REMOVE_ALL);

@@ -1,5 +1,6 @@
 /* Tests a quorum in which one master runs an older release: the leader must not
- * journal a record that it cannot apply. */
+ * journal a record that it cannot apply.  The step to the newest format stands
+ * for that of the next release, so the leader must not migrate by itself. */
 
 #include "quorum_fixture.h"
 
@@ -12,6 +13,13 @@ typeof(peers_records) __real_peers_records, __wrap_peers_records;
 
 typeof(journal_record_needs) __real_journal_record_needs,
 	__wrap_journal_record_needs;
+
+typeof(migration_begin) __wrap_migration_begin;
+
+void __wrap_migration_begin(struct master *m, migration_done *done)
+{
+	done(m, 0, NULL);
+}
 
 enum {
 	RECORDS_0_8_0 = JOURNAL_finalize_0_7,
@@ -93,6 +101,7 @@ static void a_new_feature_is_refused_until_finalizing(void **)
 			   .uid = NEW_FEATURE_UID },
 	};
 
+	assert_int_equal(finalize_to(FORMAT_0_9), 0);
 	assert_int_equal(result_of(feature), ERR_NOT_FINALIZED);
 	assert_format(FORMAT_0_9);
 	assert_int_equal(finalize_to(FORMAT_NEWEST), 0);
@@ -103,6 +112,7 @@ static void a_new_feature_is_refused_until_finalizing(void **)
 
 static void an_older_or_silent_master_prevents_finalizing(void **)
 {
+	assert_int_equal(finalize_to(FORMAT_0_9), 0);
 	old_member = 3;
 	old_records = RECORDS_0_9_0;
 	assert_int_equal(finalize_to(FORMAT_0_10), -EOPNOTSUPP);

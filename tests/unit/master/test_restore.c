@@ -124,7 +124,7 @@ static int teardown(void **)
 static int on_compare(void *, struct namespace *ns, schema_bytes,
 		      uint32_t format, struct err *)
 {
-	assert_true(namespace_has_format(ns, FORMAT_0_9));
+	assert_true(namespace_has_format(ns, FORMAT_SERVED));
 	f.compared_format = format;
 	return 0;
 }
@@ -200,7 +200,7 @@ static void an_old_backup_is_migrated(void **)
 	start(&j);
 	check_tree(&j, 0);
 	assert_int_equal(namespace_format(journal_namespace(j.journal)),
-			 FORMAT_0_9);
+			 FORMAT_SERVED);
 	disk_journal_stop(&j);
 }
 

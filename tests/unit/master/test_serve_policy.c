@@ -450,15 +450,6 @@ static void stat_says_what_a_partial_pin_keeps_now(void **)
 	assert_int_equal(seen.pin_keeps, 7);
 }
 
-static void a_partial_pin_needs_the_new_format(void **)
-{
-	pin_most_of_the_cache();
-	assert_int_equal(pin("/data/more", true), -ENOSPC);
-	assert_non_null(strstr(
-		f.error, "the pin needs 1.00GB, 1.50GB are already pinned, and "
-			 "the workers have 2.00GB; to pin a part, finalize"));
-}
-
 static void a_ttl_ends_within_a_minute(void **)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
@@ -681,7 +672,6 @@ TEST_MAIN(TEST_WITH(restarts_do_not_postpone_a_ttl_forever),
 	  TEST_WITH(a_directory_that_is_gone_does_not_fail_a_pin),
 	  TEST_WITH(stat_says_what_a_partial_pin_keeps_now),
 	  TEST_WITH(a_large_pin_is_counted_in_the_background),
-	  TEST_OLD(a_partial_pin_needs_the_new_format),
 	  TEST_WITH(a_ttl_ends_within_a_minute),
 	  TEST_WITH(a_ttl_that_ended_without_masters_is_ended_by_the_next),
 	  TEST_WITH(contradictions_are_refused_with_the_numbers),

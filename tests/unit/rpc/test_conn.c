@@ -415,11 +415,12 @@ static void another_version_is_refused_with_a_reason(void **)
 	raw_connect();
 	raw_hello(99);
 	is_refused(EPROTO, "incompatible protocol versions: 99 to 99 offered, "
-			   "1 to 2 supported");
+			   "2 to 2 supported");
 }
 
-/* Releases up to 0.9.0 have only version 1, and refuse a higher `oldest`. */
-static void version_1_is_accepted_and_offered(void **)
+/* Releases up to 0.9.0 have only version 1.  They would answer a higher
+ * `oldest` with a refusal that names no release. */
+static void version_1_is_offered(void **)
 {
 	msgpack_zone *zone = msgpack_zone_new(256);
 	uint32_t header, payload;
@@ -428,7 +429,7 @@ static void version_1_is_accepted_and_offered(void **)
 
 	rpc_pair_start(&f.pair, &service);
 	raw_connect();
-	raw_hello(1);
+	raw_hello(RPC_VERSION);
 	frame_get_lengths(f.raw.in, &header, &payload);
 	assert_int_equal(envelope_get(&e, f.raw.in + FRAME_LENGTHS, header), 0);
 	assert_int_equal(e.kind, FRAME_HELLO);
@@ -439,17 +440,20 @@ static void version_1_is_accepted_and_offered(void **)
 }
 
 /* Even from the server's own user. */
-static void a_hello_without_tls_is_refused(void **)
+static void an_older_release_is_told_the_step(void **)
 {
 	uint8_t hello[CONN_HELLO_MAX];
 	const size_t len = make_hello(hello);
 
 	rpc_pair_start(&f.pair, &service);
 	raw_connect();
+	hello[1] = 1;  /* the version */
 	hello[0] -= 9; /* Release 0.1.0 lacks the last nine fields. */
 	raw_say(FRAME_HELLO, 0, hello, len - 9);
-	is_refused(EACCES, "the client runs release 0.2.0 or older, which has "
-			   "no TLS: upgrade it to 0.9.0 or later");
+	is_refused(EPROTO,
+		   "the client runs release 0.9.0 or older: upgrade it to "
+		   "0.10.0 first, or stop it and start it again with "
+		   "release " PACKAGE_VERSION);
 }
 
 static void a_peer_that_says_nothing_is_let_go(void **state)
@@ -766,8 +770,8 @@ TEST_MAIN(ON_EACH(both_hold_the_key), ON_EACH(another_key_is_refused_over_tcp),
 	  ON_EACH(another_user_with_another_key_is_refused),
 	  ON_EACH(another_user_may_prove_the_key),
 	  ON_EACH(another_version_is_refused_with_a_reason),
-	  SIMULATED(version_1_is_accepted_and_offered),
-	  ON_EACH(a_hello_without_tls_is_refused),
+	  SIMULATED(version_1_is_offered),
+	  ON_EACH(an_older_release_is_told_the_step),
 	  ON_EACH(a_peer_that_says_nothing_is_let_go),
 	  ON_EACH(strangers_leave_room_for_who_has_the_key),
 	  ON_EACH(noise_before_the_hello_ends_that_connection),

@@ -295,7 +295,8 @@ static bool relay_saw(const char *text)
 	return memmem(f.down.seen, f.down.n, text, strlen(text)) != NULL;
 }
 
-/* Rewrites the first frame, a hello, as if its sender had no TLS. */
+/* Rewrites the first frame, a hello, as if its sender were a release without
+ * TLS. */
 static size_t strip_tls(struct half *h, size_t len)
 {
 	msgpack_zone *zone;
@@ -312,6 +313,7 @@ static size_t strip_tls(struct half *h, size_t len)
 	assert_int_equal(envelope_get(&e, h->seen + FRAME_LENGTHS, header), 0);
 	assert_int_equal(hello_decode(&hello, e.body, e.body_len, zone, NULL),
 			 0);
+	hello.version = 1;
 	hello.tls = false;
 	msgpack_sbuffer_init(&out);
 	msgpack_packer_init(&packer, &out, msgpack_sbuffer_write);
@@ -492,16 +494,16 @@ static void a_client_without_tls_is_refused(void **)
 {
 	f.up.change = strip_tls;
 	start_with_relay();
-	assert_fails(-EACCES, "refused this client: the client runs release "
-			      "0.2.0 or older, which has no TLS: upgrade it");
+	assert_fails(-EPROTO, "refused this client: the client runs release "
+			      "0.9.0 or older: upgrade it");
 }
 
 static void a_server_without_tls_is_refused(void **)
 {
 	f.down.change = strip_tls;
 	start_with_relay();
-	assert_fails(-EACCES, "the worker runs release 0.2.0 or older, which "
-			      "has no TLS: upgrade it");
+	assert_fails(-EPROTO,
+		     "the worker runs release 0.9.0 or older: upgrade it");
 }
 
 static void a_server_refuses_clear_text_before_tls(void **)

@@ -451,10 +451,9 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 		m->slots.own.nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
 		own->ended_ms = 0;
-	} else if (m->slots.own.version != SLOT_VERSION_0_4 &&
-		   m->slots.own.version < SLOT_VERSION_0_9) {
-		/* The master migrates the journal.  No earlier release could
-		 * judge its leftovers afterwards. */
+	} else if (m->slots.own.version != SLOT_VERSION_0_4) {
+		/* The master migrates the journal to a format that the releases
+		 * of earlier slot versions cannot read. */
 		m->slots.own.version = SLOT_VERSION;
 	}
 	return slots_save(&m->slots, err);
@@ -502,8 +501,7 @@ static int meeting_prepare_worker(struct meeting *m, const char *text,
 	return meeting_record_run(m, err);
 }
 
-/* Takes two results of launcher_host_identity().  A node of release 0.8.0 sends
- * an empty text instead. */
+/* Takes two results of launcher_host_identity(), as other nodes sent them. */
 static bool meeting_are_namesakes(const char *a, const char *b)
 {
 	const char *boot = strrchr(a, ' ');
@@ -807,10 +805,6 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	}
 	if (end == MEETING_UNPERSISTED)
 		own->use = m->plan.previous;
-	/* The leftovers of release 0.9.0 stay open to it.  Persisting them may
-	 * have finalized the journal. */
-	if (end == MEETING_SETTLED && own->version != SLOT_VERSION_0_4)
-		own->version = SLOT_VERSION;
 	if (end == MEETING_OTHERS_REMAIN)
 		slot_use_subtract(&own->use, m->o.use);
 	else if (end != MEETING_UNCHANGED)

@@ -38,6 +38,8 @@ enum { RECORD_MAX = 256 + 64 * RUN_STORAGES_MAX };
 
 static_assert(FORMAT_NEWEST == FORMAT_0_10 && SLOT_VERSION == 5,
 	      "a new format needs a new SLOT_VERSION");
+static_assert(FORMAT_SERVED == FORMAT_NEWEST,
+	      "meeting_record_run() closes leftovers to the last release");
 
 uint64_t slot_mtime_ms(const struct stat *st)
 {
