@@ -226,7 +226,7 @@ enum unstored_reason {
  *   number may continue.  A worker's tokens increase.
  * - `unwanted`: operations that have become obsolete.
  * - `advanced`: operations that have made progress since the previous request.
- *   Workers of older releases leave `reports_progress` false.
+ *   Workers set `reports_progress`, which leaders of 0.10.0 read.
  * - `copied`: moves that have copied all files, and are deleting the sources.
  * - `uploads`, `accepted`, `in_flight`: puts, and their bytes as in the reply
  *   to `persist`.  The arrays have the same length.
@@ -292,10 +292,7 @@ enum stage_mode {
  *   a retried attribute change has `source.version`: the stored version before
  *   the first attempt, if it is known.  The put of an edit has `source.path`:
  *   the object whose encryption key, type and metadata it keeps.
- * - `condition`: requires the call carry_out_if, so that an older worker
- *   rejects the request instead of ignoring the condition.
- * - `links`: the mount has LINKS_OPTION.  Requires the call carry_out_links in
- *   the same way, except for the put of a file.
+ * - `links`: the mount has LINKS_OPTION.
  * - `empty`, with `links`: the put is for a directory without known entries.
  * - `vacant`, with `links`: the put replaces no known link or directory.  With
  *   `empty`, the directory gets a marker even if it still has objects.
@@ -305,13 +302,11 @@ enum stage_mode {
  * - `copies_first`: a move makes all its copies even if its deletes fail.  The
  *   reply has `copied` if only deletes remain.
  * - `acls`: none, or the access ACL and the default ACL for ufs_write.acls.
- * - `other_conditions`: none, or a condition for each of `others`.  They
- * require the call carry_out_seen, which workers before 0.10.0 refuse.  The
+ * - `other_conditions`: none, or a condition for each of `others`.  The
  * reply's `kept` lists the files that stay because their conditions have
  * failed: 0 for `path`, and 1 for the first of `others`.
  *
- * A put can be split into two calls with the same path, tag and attributes.
- * Both require the call carry_out_staged, which workers before 0.5.0 refuse:
+ * A put can be split into two calls with the same path, tag and attributes:
  *
  * - `stage`: upload the data, but make nothing visible.  The reply has `staged`
  *   and a `receipt`, and its `end` is not valid.  An empty receipt means that
@@ -406,7 +401,8 @@ enum recovered_kind {
 	C(68, unstored, UNSTORED_REQUEST, UNSTORED_REPLY)             \
 	C(160, recover, RECOVER_REQUEST, RECOVER_REPLY)
 
-/* Call numbers 28 to 31, and 233. */
+/* Call numbers 28 to 31, and 233.  They all mean the same.  Leaders of 0.10.0
+ * use each of them, and later ones only carry_out_seen. */
 #define PERSIST_WORKER_CALLS(C)                                     \
 	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)        \
 	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)     \

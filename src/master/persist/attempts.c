@@ -369,8 +369,7 @@ static void op_await_worker(struct scheduled_op *s)
 			  0);
 }
 
-/* A batch without any condition suits every worker.  One that has refused the
- * conditions of a batch gets one file at a time. */
+/* A batch can only have implied conditions. */
 static void op_send_deletes(struct scheduled_op *s, struct known_worker *k,
 			    struct list *ops, struct carry_out_request *req)
 {
@@ -378,8 +377,7 @@ static void op_send_deletes(struct scheduled_op *s, struct known_worker *k,
 		mem_array(PERSIST_BATCH, sizeof(*conditions));
 	schema_bytes others[PERSIST_BATCH];
 
-	if (calls_checks_batches(s->p, k) &&
-	    (req->condition.implied || !req->condition.kind))
+	if (req->condition.implied || !req->condition.kind)
 		req->others = (schema_bytes_array){
 			others, collect_deletes(s->p, s->storage, ops, others,
 						conditions)
@@ -432,10 +430,8 @@ static void imply_condition(struct scheduled_op *s,
 {
 	if (S_ISDIR(v->mode))
 		trees_set_condition(s, c);
-	else if (!s->hold.overtakes_unseen &&
-		 persist_ops_expected(persister_tree(s->p), v, c) &&
-		 s->target_has_vanished)
-		c->kind = REQUIRES_ABSENT;
+	else if (!s->hold.overtakes_unseen)
+		persist_ops_expected(persister_tree(s->p), v, c);
 }
 
 /* After many failures any worker will do, because those with the draft may be
@@ -445,13 +441,10 @@ static struct known_worker *op_choose_worker(
 	const struct carry_out_request *req)
 {
 	const struct staged any = { 0 };
-	struct persist_op_condition c = req->condition;
 
-	if (!c.kind)
-		imply_condition(s, v, &c);
 	return calls_choose(
 		s->p, s->failures < YIELD_AFTER_FAILURES ? &req->staged : &any,
-		v->mount, calls_need_seen(req->mode, &c));
+		v->mount);
 }
 
 void op_start(struct scheduled_op *s)

@@ -11,12 +11,6 @@
  * call is never renewed.  Its operations pause until the last renewal has
  * expired and all requests sent under it have taken effect (wire/persist.h).
  * No pause is needed if the worker never received the token.
- *
- * A worker before 0.10.0 treats the implied condition of a put or move as an
- * explicit one, which destroys nothing either.  It refuses carry_out_seen, and
- * then gets single deletes with the explicit conditions that it knows.  It
- * cannot check the conditions of directories and links, so those wait for
- * another one.
  */
 
 #include <assert.h>
@@ -29,7 +23,6 @@
 #include "base/acl_limits.h"
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
-#include "core/namespace/conditions/seen.h"
 #include "core/namespace/persist/tags.h"
 #include "master/persist/link_races.h"
 #include "master/persist/refusals.h"
@@ -52,9 +45,6 @@ struct op_executor {
 	 * worker has not received the token. */
 	uint64_t clear_ms;
 	uint64_t avoid_until_ms;
-	/* The process that has refused carry_out_seen, by its `life`. */
-	bool was_old;
-	uint64_t old_life;
 	struct list calls;
 	unsigned n_calls;
 };
@@ -72,11 +62,6 @@ struct persist_call {
 	uint64_t token, clear_ms; /* the worker's last values for this call */
 	uint64_t bytes;           /* to upload */
 	bool abandons, stages, publishes;
-	/* A file hides a link of its name, so any worker can upload one. */
-	bool needs_links;
-	bool is_implied;  /* The first operation has an implied condition. */
-	bool checks_seen; /* It is a carry_out_seen. */
-	bool is_hopeless; /* The worker has refused that call before. */
 };
 
 /* Lease times use the real clock instead of the loop's cached time, because the
@@ -106,7 +91,6 @@ static struct op_executor *executor_of(struct persister *p, uint32_t worker)
 /* The least busy of the workers that were considered so far. */
 struct executor_choice {
 	uint32_t mount;
-	bool needs_seen;
 	struct known_worker *best;
 	uint64_t cost;
 	unsigned considered;
@@ -127,8 +111,6 @@ static void consider(struct persister *p, struct executor_choice *choice,
 		cost = (UINT64_C(1) << 32) + c->avoid_until_ms;
 	if (workers_is_cut_off(k, choice->mount))
 		cost = UINT64_MAX;
-	else if (choice->needs_seen && !calls_checks_batches(p, k))
-		cost = UINT64_MAX - 1;
 	else
 		choice->considered++;
 	if (!choice->best || cost < choice->cost) {
@@ -153,11 +135,9 @@ static struct known_worker *choose_from_sample(struct persister *p,
 }
 
 struct known_worker *calls_choose(struct persister *p,
-				  const struct staged *staged, uint32_t mount,
-				  bool needs_seen)
+				  const struct staged *staged, uint32_t mount)
 {
-	const struct executor_choice none = { .mount = mount,
-					      .needs_seen = needs_seen };
+	const struct executor_choice none = { .mount = mount };
 	struct executor_choice choice = none;
 
 	if (!staged->draft)
@@ -165,7 +145,7 @@ struct known_worker *calls_choose(struct persister *p,
 	for (size_t i = 0; i < staged->workers.n; i++)
 		consider(p, &choice,
 			 workers_get(p->o.workers, staged->workers.at[i]));
-	/* Any worker can read the draft from one that is cut off or old. */
+	/* Any worker can read the draft from one that is cut off. */
 	if (choice.best && !choice.considered)
 		return choose_from_sample(p, none);
 	return choice.best;
@@ -174,19 +154,6 @@ struct known_worker *calls_choose(struct persister *p,
 void calls_avoid(struct persister *p, uint32_t worker)
 {
 	executor_of(p, worker)->avoid_until_ms = persister_now_ms(p) + AVOID_MS;
-}
-
-bool calls_checks_batches(struct persister *p, const struct known_worker *k)
-{
-	const struct op_executor *c = executor_of(p, k->id);
-
-	return !c->was_old || c->old_life != k->life;
-}
-
-bool calls_need_seen(uint32_t mode, const struct persist_op_condition *c)
-{
-	return c->implied &&
-	       (!S_ISREG(mode) || seen_is_symlink_version(c->version));
 }
 
 /* ---- calls ---- */
@@ -300,15 +267,9 @@ static void record_refusal(struct scheduled_op *s, const struct err *err,
 
 /* Whether the `index`th delete of the call has left its file, because that was
  * another writer's.  `next` is the position in the reply's list. */
-static bool delete_is_kept(const struct persist_call *call,
-			   const struct carry_out_reply *r, uint32_t index,
+static bool delete_is_kept(const struct carry_out_reply *r, uint32_t index,
 			   size_t *next)
 {
-	if (!call->checks_seen)
-		return call->is_implied &&
-		       (r->trouble ? r->trouble == EEXIST &&
-					     r->end.result == PERSIST_OP_REFUSED
-				   : r->end.result == PERSIST_OP_ABANDONED);
 	if (r->trouble || *next == r->kept.n || r->kept.at[*next] != index)
 		return false;
 	++*next;
@@ -317,7 +278,6 @@ static bool delete_is_kept(const struct persist_call *call,
 
 /* Applies a reply that reports no failure. */
 static void op_take_reply(struct scheduled_op *s,
-			  const struct persist_call *call,
 			  const struct carry_out_reply *r, uint64_t clear_ms)
 {
 	const bool conflicts = r->end.result == PERSIST_OP_CONFLICT;
@@ -327,11 +287,6 @@ static void op_take_reply(struct scheduled_op *s,
 		op_failed(s, EAGAIN,
 			  "another writer has just changed the object",
 			  clear_ms);
-	} else if (conflicts && call->is_implied && !r->end.mode) {
-		op_set_receipt(s, (schema_bytes){ 0 });
-		s->target_has_vanished = true;
-		s->clear_ms = clear_ms;
-		op_schedule(s, 0);
 	} else if (r->staged) {
 		op_staged(s, r->receipt);
 	} else if (!link_race_takes_reply(s, r, clear_ms)) {
@@ -351,25 +306,6 @@ static void call_end(struct persist_call *call)
 	persister_wake(p);
 }
 
-/* The worker does not know carry_out_seen, and has done nothing. */
-static void call_requeue(struct persist_call *call)
-{
-	struct op_executor *c = call->executor;
-	struct list *link;
-
-	c->was_old = true;
-	c->old_life = workers_get(call->p->o.workers, c->id)->life;
-	calls_avoid(call->p, c->id);
-	while ((link = list_pop_front(&call->ops))) {
-		struct scheduled_op *s =
-			list_entry(link, struct scheduled_op, link);
-
-		s->call = NULL;
-		op_schedule(s, 0);
-	}
-	call_end(call);
-}
-
 static void on_executed(struct rpc_pending *pending, int code,
 			const void *reply)
 {
@@ -386,20 +322,10 @@ static void on_executed(struct rpc_pending *pending, int code,
 	struct list *link;
 	size_t next_kept = 0;
 
-	if (code == -EOPNOTSUPP && pending->answered && call->checks_seen &&
-	    !call->is_hopeless) {
-		call_requeue(call);
-		return;
-	}
-	if (code == -EOPNOTSUPP && pending->answered) {
-		clear_ms = 0;
-		err_set(&err, -EPROTO, "worker %" PRIu32 ": %s",
-			call->executor->id, pending->err.msg);
-	} else if (code) {
+	if (code)
 		call_unanswered(call, code, &err);
-	} else {
+	else
 		clear_ms = r->unsure ? clock_ms(p) + LANDING_MS : 0;
-	}
 	if (!code && r->trouble)
 		err_set(&err, r->trouble < 4096 ? -(int)r->trouble : -EIO,
 			"%.*s", (int)r->why.len, r->why.len ? r->why.ptr : "");
@@ -416,7 +342,7 @@ static void on_executed(struct rpc_pending *pending, int code,
 		assert(s->state == PERSIST_RUNNING && s->call == call);
 		s->call = NULL;
 		if (!code && s->kind == PERSIST_OP_DELETE &&
-		    delete_is_kept(call, r, i, &next_kept)) {
+		    delete_is_kept(r, i, &next_kept)) {
 			op_ended(s, &kept, clear_ms);
 		} else if (!code && r->trouble &&
 			   r->end.result == PERSIST_OP_REFUSED &&
@@ -431,48 +357,10 @@ static void on_executed(struct rpc_pending *pending, int code,
 			note_failed_move(s, code ? NULL : &r->end, clear_ms);
 			op_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
 		} else {
-			op_take_reply(s, call, r, clear_ms);
+			op_take_reply(s, r, clear_ms);
 		}
 	}
 	call_end(call);
-}
-
-/* Each later kind of condition has a call of its own, so that an older worker
- * refuses it.  It would ignore an unknown field, and overwrite the object. */
-static const struct rpc_method *call_method(const struct persist_call *call,
-					    const struct carry_out_request *req)
-{
-	if (call->checks_seen)
-		return RPC_WORKER_METHOD(carry_out_seen);
-	if (call->stages || call->publishes)
-		return RPC_WORKER_METHOD(carry_out_staged);
-	if (call->needs_links)
-		return RPC_WORKER_METHOD(carry_out_links);
-	return req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
-				   : RPC_WORKER_METHOD(carry_out);
-}
-
-/* A worker before 0.10.0 gets a delete with the nearest explicit condition. */
-static void call_choose_check(struct persist_call *call,
-			      const struct known_worker *k,
-			      struct carry_out_request *req)
-{
-	const bool is_old = !calls_checks_batches(call->p, k);
-
-	call->checks_seen = calls_need_seen(req->mode, &req->condition);
-	call->is_hopeless = call->checks_seen && is_old;
-	call->is_implied = req->condition.implied && !S_ISDIR(req->mode);
-	if (call->checks_seen || req->kind != PERSIST_OP_DELETE ||
-	    S_ISDIR(req->mode))
-		return;
-	if (!is_old) {
-		call->checks_seen = call->is_implied || req->other_conditions.n;
-		return;
-	}
-	assert(!req->others.n);
-	req->condition.implied = false;
-	if (call->is_implied && req->condition.kind == REQUIRES_ABSENT)
-		req->condition.kind = REQUIRES_NO_LOSS;
 }
 
 void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
@@ -506,8 +394,6 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 		.abandons = req->give_up,
 		.stages = req->stage != STAGE_NONE,
 		.publishes = req->receipt.len && !req->give_up,
-		.needs_links = req->links && (req->kind != PERSIST_OP_PUT ||
-					      !S_ISREG(req->mode)),
 	};
 	list_take(&call->ops, ops);
 	FOR_EACH (struct scheduled_op, s, &call->ops, link) {
@@ -527,9 +413,8 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	namespace_totals(persister_tree(p), &totals);
 	req->permit = c->token;
 	req->tag = tag_of_op(totals.uuid, req->tag);
-	call_choose_check(call, k, req);
-	rpc_call(peer_rpc(&k->peer), call_method(call, req), &call->pending,
-		 req, on_executed);
+	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(carry_out_seen),
+		 &call->pending, req, on_executed);
 }
 
 void calls_cancel_all(struct persister *p)
@@ -595,12 +480,8 @@ static void note_advanced(struct persister *p, const struct op_executor *c,
 			  const struct permit_request *req)
 {
 	struct scheduled_op *s;
-	struct list *l;
 	size_t i;
 
-	for (l = c->calls.next; !req->reports_progress && l != &c->calls;
-	     l = l->next)
-		call_advanced(list_entry(l, struct persist_call, link));
 	for (i = 0; i < req->advanced.n; i++) {
 		s = map_get(&p->ops, req->advanced.at[i]);
 		if (s && s->call && s->call->executor == c)

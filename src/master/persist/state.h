@@ -176,8 +176,6 @@ struct scheduled_op {
 	bool checks_version;        /* a conditional delete */
 	bool journal_only;          /* as in struct persist_op_view */
 	bool condition_is_admitted; /* the attempt's, by options.admit */
-	/* A worker before 0.10.0 has taken that for a conflict. */
-	bool target_has_vanished;
 	bool awaited; /* a `persist` call waits, or has waited, for it */
 	bool urgent;  /* and that call waits for little else */
 	/* All operations that block it are awaited too. */
@@ -351,15 +349,9 @@ struct scheduled_op *slots_next_parked(struct persist_slots *s);
 /* calls.c */
 
 /* Returns the least busy live worker that has the draft, or the least busy of
- * a few if there is no draft.  Returns NULL if none is live.  With
- * `needs_seen`, a worker before 0.10.0 is the last choice. */
+ * a few if there is no draft.  Returns NULL if none is live. */
 struct known_worker *calls_choose(struct persister *p,
-				  const struct staged *staged, uint32_t mount,
-				  bool needs_seen);
-/* Whether a worker before 0.10.0 cannot check this condition. */
-bool calls_need_seen(uint32_t mode, const struct persist_op_condition *c);
-/* Whether the worker may be able to check the conditions of a batch. */
-bool calls_checks_batches(struct persister *p, const struct known_worker *k);
+				  const struct staged *staged, uint32_t mount);
 /* Makes calls_choose() prefer other workers for a while. */
 void calls_avoid(struct persister *p, uint32_t worker);
 /* Sends `req` to the worker, and takes over the list of the operations that it

@@ -16,7 +16,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/conditions/seen_trees.h"
-#include "core/namespace/format.h"
 #include "master/persist/step_graph.h"
 
 struct tree_page {
@@ -188,8 +187,7 @@ void persister_moved(struct persister *p, struct rpc_call *call,
 			.collided = req->collided,
 			.asides = req->asides,
 		};
-		while (namespace_has_format(persister_tree(p), FORMAT_0_10) &&
-		       page->n_followers < req->paths.n) {
+		while (page->n_followers < req->paths.n) {
 			page->followers[page->n_followers] = find_follower(
 				p, v, req->paths.at[page->n_followers]);
 			page->n_followers++;

@@ -22,7 +22,6 @@
 
 #include "base/mem.h"
 #include "core/namespace/conditions/seen_trees.h"
-#include "core/namespace/format.h"
 #include "core/namespace/persist/refusals.h"
 #include "core/namespace/tree/subtree.h"
 #include "master/persist/step_graph.h"
@@ -245,7 +244,6 @@ void vanished_end_move(struct scheduled_op *s, const struct persist_op_end *end,
 		return;
 	}
 	if (end->result == PERSIST_OP_DONE && S_ISREG(s->mode) &&
-	    namespace_has_format(persister_tree(s->p), FORMAT_0_10) &&
 	    op_view(s, &v)) {
 		checked.heir = steps_heir(s, v.path);
 		if (!end->version.len)

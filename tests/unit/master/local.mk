@@ -88,10 +88,6 @@ check_PROGRAMS += %D%/test_steps
 check_PROGRAMS += %D%/test_holds
 %C%_test_holds_SOURCES = %D%/test_holds.c $(PERSIST_FIXTURE)
 %C%_test_holds_LDADD = $(PERSIST_LIBS)
-check_PROGRAMS += %D%/test_older_workers
-%C%_test_older_workers_SOURCES = %D%/test_older_workers.c $(PERSIST_FIXTURE)
-%C%_test_older_workers_LDADD = $(PERSIST_LIBS)
-%C%_test_older_workers_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=rpc_server_new
 check_PROGRAMS += %D%/test_other_writer
 %C%_test_other_writer_SOURCES = %D%/test_other_writer.c $(PERSIST_FIXTURE)
 %C%_test_other_writer_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=migration_begin
