@@ -38,8 +38,9 @@ check_PROGRAMS += %D%/test_writing
 
 # The same with jobs that rotate checkpoints.
 site_sources = %D%/site.c %D%/site.h %D%/site_host.c %D%/worker.c $(seeds_sources)
-site_sources += %D%/step_invariants.c
-SITE_WRAP = $(SIM_WRAP) -Wl,--wrap=steps_update -Wl,--wrap=steps_applied
+site_sources += %D%/step_invariants.c $(PERSIST_TRACE_SOURCES)
+SITE_WRAP = $(SIM_WRAP) -Wl,--wrap=steps_update -Wl,--wrap=steps_applied \
+	$(PERSIST_TRACE_WRAP)
 check_PROGRAMS += %D%/test_rotation
 %C%_test_rotation_SOURCES = %D%/test_rotation.c %D%/rotation.h \
 	%D%/rotation_job.c $(site_sources)
@@ -47,12 +48,19 @@ check_PROGRAMS += %D%/test_rotation
 %C%_test_rotation_LDADD = $(SIM_LIBS)
 
 # The same with generated programs, and the test of their checker.
-check_PROGRAMS += %D%/test_generated
-%C%_test_generated_SOURCES = %D%/test_generated.c %D%/program.c %D%/program.h \
+generated_sources = %D%/generated.c %D%/generated.h %D%/program.c %D%/program.h \
 	%D%/second_writer.c %D%/second_writer.h \
 	%D%/states.c %D%/states.h $(site_sources)
+check_PROGRAMS += %D%/test_generated
+%C%_test_generated_SOURCES = %D%/test_generated.c $(generated_sources)
 %C%_test_generated_LDFLAGS = $(AM_LDFLAGS) $(SITE_WRAP)
 %C%_test_generated_LDADD = $(SIM_LIBS)
+
+check_PROGRAMS += %D%/test_generated_planted
+%C%_test_generated_planted_SOURCES = %D%/test_generated_planted.c $(generated_sources)
+%C%_test_generated_planted_LDFLAGS = $(AM_LDFLAGS) $(SITE_WRAP) \
+	-Wl,--wrap=persist_ops_expected -Wl,--wrap=steps_add_op -Wl,--wrap=order_add
+%C%_test_generated_planted_LDADD = $(SIM_LIBS)
 
 check_PROGRAMS += %D%/test_states
 %C%_test_states_SOURCES = %D%/test_states.c %D%/states.c %D%/states.h

@@ -55,7 +55,9 @@ check_PROGRAMS += %D%/test_returning_file
 %C%_test_returning_file_SOURCES = %D%/test_returning_file.c $(PERSIST_FIXTURE)
 %C%_test_returning_file_LDADD = $(PERSIST_LIBS)
 check_PROGRAMS += %D%/test_recover
-%C%_test_recover_SOURCES = %D%/test_recover.c $(PERSIST_FIXTURE)
+%C%_test_recover_SOURCES = %D%/test_recover.c $(PERSIST_FIXTURE) \
+	$(PERSIST_TRACE_SOURCES)
+%C%_test_recover_LDFLAGS = $(AM_LDFLAGS) $(PERSIST_TRACE_WRAP)
 %C%_test_recover_LDADD = $(PERSIST_LIBS)
 check_PROGRAMS += %D%/test_moving
 %C%_test_moving_SOURCES = %D%/test_moving.c $(PERSIST_FIXTURE)
@@ -102,7 +104,9 @@ check_PROGRAMS += %D%/test_backlog_walk
 %C%_test_backlog_walk_SOURCES = %D%/test_backlog_walk.c $(PERSIST_FIXTURE)
 %C%_test_backlog_walk_LDADD = $(PERSIST_LIBS)
 check_PROGRAMS += %D%/test_persist_seeds
-%C%_test_persist_seeds_SOURCES = %D%/test_persist_seeds.c $(PERSIST_FIXTURE)
+%C%_test_persist_seeds_SOURCES = %D%/test_persist_seeds.c $(PERSIST_FIXTURE) \
+	$(PERSIST_TRACE_SOURCES)
+%C%_test_persist_seeds_LDFLAGS = $(AM_LDFLAGS) $(PERSIST_TRACE_WRAP)
 %C%_test_persist_seeds_LDADD = $(PERSIST_LIBS)
 check_PROGRAMS += %D%/test_resolve
 %C%_test_resolve_SOURCES = %D%/test_resolve.c $(MASTER_FIXTURE)
