@@ -94,6 +94,7 @@ libcore_a_SOURCES += %D%/namespace/tree/uncompared.c %D%/namespace/tree/uncompar
 libcore_a_SOURCES += %D%/namespace/tree/tree.h
 libcore_a_SOURCES += %D%/namespace/tree/version.c %D%/namespace/tree/version.h
 libcore_a_SOURCES += %D%/policy/access_pattern.c %D%/policy/access_pattern.h
+libcore_a_SOURCES += %D%/policy/attempt.c %D%/policy/attempt.h
 libcore_a_SOURCES += %D%/policy/read_intent.h
 libcore_a_SOURCES += %D%/policy/evictor.c %D%/policy/evictor.h
 libcore_a_SOURCES += %D%/policy/evictor_lru.c

@@ -28,8 +28,8 @@
  * 7. On SIGTERM the supervisor unmounts, and then stops the fuse process, the
  *    worker and the master in that order, giving each time to drain.  The
  *    worker first waits until the files that only it has are persisted
- *    (worker/persist/flush.h, master/persist/flush.c), and asks for more time
- *    meanwhile.  The last step aborts the FUSE connection
+ *    (worker/persist/flush.h, master/persist/service/flush.c), and asks for
+ * more time meanwhile.  The last step aborts the FUSE connection
  *    (launch/fuse_abort.h).
  */
 

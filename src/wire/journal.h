@@ -41,7 +41,7 @@
 
 /* The leader's note on the operation or the entry `id`.  It does not apply if
  * the entry has changed since the journal had applied `seen` commands.
- * master/persist/step_journal.c explains the other fields. */
+ * master/persist/steps/step_journal.c explains the other fields. */
 #define PERSIST_NOTE(F)   \
 	F(u64, id)        \
 	F(bool, of_op)    \

@@ -1,10 +1,11 @@
 /*
- * Checks the invariants of the write-back scheduler (master/persist/steps.h).
- * The linker puts these checks behind each applied record, and around each run
- * of the scheduler, which every other event causes.
+ * Checks the invariants of the write-back scheduler
+ * (master/persist/steps/steps.h). The linker puts these checks behind each
+ * applied record, and around each run of the scheduler, which every other event
+ * causes.
  */
 
-#include "master/persist/step_graph.h"
+#include "master/persist/steps/step_graph.h"
 #include "sim/site.h"
 
 #define REQUIRE(condition) \
@@ -35,16 +36,16 @@ static void check_change(const struct step_change *c)
 		return;
 	}
 	if (s->state == STEP_PUBLISHING &&
-	    (c->op->hold.declined || c->state == CHANGE_STAGING))
+	    (c->op->part->declined || c->state == CHANGE_STAGING))
 		contested_ms = steps_now_ms(s->all);
-	REQUIRE(c->op->hold.change == c);
-	REQUIRE(!c->op->hold.abandons);
+	REQUIRE(c->op->part->change == c);
+	REQUIRE(!op_is_abandoned(c->op));
 	REQUIRE(c->state == CHANGE_LOST ||
-		c->op->hold.held == (c->state != CHANGE_RELEASED));
+		op_is_held(c->op) == (c->state != CHANGE_RELEASED));
 	/* A held move or removal never runs, and no step waits for a released
 	 * removal. */
-	REQUIRE(op_is_claimed(c->op) || !c->op->hold.held ||
-		c->op->state == PERSIST_BLOCKED);
+	REQUIRE(op_is_claimed(c->op) || !op_is_held(c->op) ||
+		op_state(c->op) == OP_BLOCKED);
 	REQUIRE(c->kind != KIND_REMOVAL || c->state == CHANGE_HELD);
 }
 
@@ -80,7 +81,7 @@ static void check_steps(const struct persister *p)
 		if (!map_put(&seen, c->step->id, c->step))
 			check_step(c->step);
 		changes++;
-		held += c->op && c->op->hold.held;
+		held += c->op && op_is_held(c->op);
 		stranded += c->step->state == STEP_STRANDED &&
 			    c->state == CHANGE_HELD &&
 			    c->kind != KIND_DIRECTORY;
@@ -89,8 +90,8 @@ static void check_steps(const struct persister *p)
 	for (size_t at = 0; (slot = map_next(&p->ops, &at));) {
 		const struct scheduled_op *op = slot->value;
 
-		held -= op->hold.held;
-		REQUIRE(op->state != PERSIST_BLOCKED || op->hold.held ||
+		held -= op_is_held(op);
+		REQUIRE(op_state(op) != OP_BLOCKED || op_is_held(op) ||
 			op->order.blocked);
 	}
 	REQUIRE(!held); /* A step will release each held operation. */

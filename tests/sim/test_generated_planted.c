@@ -4,7 +4,7 @@
  */
 
 #include "core/namespace/conditions/seen.h"
-#include "master/persist/steps.h"
+#include "master/persist/steps/step_changes.h"
 #include "runtime/report/log.h"
 #include "sim/generated.h"
 #include "sim/seeds.h"

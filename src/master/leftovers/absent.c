@@ -7,7 +7,7 @@
 #include "base/map.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "launch/run_hints.h"
-#include "master/persist/state.h"
+#include "master/persist/ops/op.h"
 
 static void absent_add(struct absent_workers *absent, uint32_t id)
 {
@@ -77,10 +77,10 @@ bool absent_workers_block_all(const struct persister *p)
 	while ((slot = map_next(&p->ops, &at))) {
 		const struct scheduled_op *s = slot->value;
 
-		if (s->state != PERSIST_BLOCKED && s->error != ENODATA &&
+		if (op_state(s) != OP_BLOCKED && op_error(s) != ENODATA &&
 		    !persister_suspends(p, s->storage->mount) &&
 		    persist_ops_get(persister_tree(p), s->number, &op) &&
-		    !claims_is_lost(p, &op.staged))
+		    !draft_is_lost(p, &op.staged))
 			return false;
 	}
 	return !p->calls && !p->round && !p->step_records;

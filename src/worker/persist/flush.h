@@ -1,7 +1,7 @@
 /*
  * Delays the shutdown of a worker until the files that exist only on this
  * worker have been persisted to their storage.  The leader schedules that work
- * (master/persist/flush.c), and the worker serves as usual meanwhile.
+ * (master/persist/service/flush.c), and the worker serves as usual meanwhile.
  *
  * Runs on the worker's loop.
  */

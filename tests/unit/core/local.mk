@@ -92,6 +92,9 @@ check_PROGRAMS += %D%/test_access_pattern
 check_PROGRAMS += %D%/test_listing_policy
 %C%_test_listing_policy_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 
+check_PROGRAMS += %D%/test_attempt
+%C%_test_attempt_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+
 check_PROGRAMS += %D%/test_miss_policy
 %C%_test_miss_policy_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 

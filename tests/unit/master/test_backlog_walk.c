@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "master/persist/state.h"
+#include "master/persist/ops/backlog_walk.h"
 
 static void note_visit(void *missed, const struct backlog_view *b,
 		       const struct inode_view *)

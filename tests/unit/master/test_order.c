@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "master/persist/order.h"
+#include "master/persist/ops/order.h"
 
 struct test_op {
 	struct order_entry e;

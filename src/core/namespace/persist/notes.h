@@ -1,6 +1,6 @@
 /*
  * Notes on pending changes, from which a new leader rebuilds the steps of
- * write-back (master/persist/steps.h).  They exist from FORMAT_0_5 on.
+ * write-back (master/persist/steps/steps.h).  They exist from FORMAT_0_5 on.
  *
  * The namespace itself notes who has made each change, and when.  The leader
  * adds a struct persist_note, which the namespace does not interpret.  The next

@@ -1,7 +1,7 @@
 /*
  * The `recover` record returns paths to the state that their storage has, after
  * unpersisted data was lost.  The leader plans its steps
- * (master/persist/recovery_plan.h).
+ * (master/persist/service/recovery_plan.h).
  *
  * No step deletes or overwrites a stored file.  An entry that is in the way is
  * *kept*: it gets another path (base/kept_name.h), and is persisted there.
