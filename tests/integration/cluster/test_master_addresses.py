@@ -9,6 +9,7 @@ import pytest
 
 import acached
 import hosts as virtual_hosts
+import released
 import released_quorum
 from quorum import Masters
 
@@ -162,7 +163,7 @@ def test_a_released_quorum_is_upgraded_and_moved_at_once(cluster):
     described = json.loads((archive / "described.json").read_text())
     assert [u["name"] for u in site.json("admin", "user", "list")] == \
         [u["name"] for u in described["users"]]
-    assert site.json("admin", "upgrade")["format"] == 11
+    assert site.json("admin", "upgrade")["format"] == released.NEWEST_FORMAT
 
 
 @pytest.mark.long

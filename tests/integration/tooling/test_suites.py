@@ -106,9 +106,9 @@ def test_a_name_builds_and_collects_only_its_tests(monkeypatch, name, targets,
 
 
 def test_a_name_finds_failover_tests_parameters_and_their_programs():
-    run = run_of("previous_release.py::test_finalizing_waits")
+    run = run_of("unfinalized.py::test_a_new_leader_migrates")
     assert run.matching_modules == {
-        "failover": ["upgrade/test_previous_release.py"]}
+        "failover": ["upgrade/test_unfinalized.py"]}
     assert selection.candidates(["lighttpd"], ["storage/test_storages.py"])
     assert selection.programs_of("platforms/test_newest_libraries.py",
                                  PROGRAMS) == [PROGRAMS[3]]
