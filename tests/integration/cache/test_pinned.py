@@ -11,6 +11,7 @@ import pytest
 
 import acached
 import data
+from fileio import get
 
 SIZE = 150000
 # For exact counts: a full cache drops files that were fetched ahead.
@@ -59,10 +60,14 @@ class Read:
         self.cluster.wait_restarted("worker", self.cluster.kill("worker"))
 
     def epoch(self, seed):
-        """Reads all files once; returns the number of GETs for each part."""
-        acached.forget_pages(self.mounted, self.names)
+        """Reads all files once; returns the number of GETs for each part.
+
+        An open fetches an uncached file, so forget_pages() would add a pass."""
         self.proxy.reset()
-        acached.read_all(self.mounted, self.top, "--shuffle", seed)
+        for name in random.Random(seed).sample(self.names, len(self.names)):
+            with open(os.path.join(self.mounted, name), "rb") as f:
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+                assert f.read() == get(os.path.join(self.top, name)), name
         got = [key_of(e[1]) for e in self.proxy.log("get")]
         return {part: sum(k.startswith(part + "/") for k in got)
                 for part in {n.split("/")[0] for n in self.names}}
