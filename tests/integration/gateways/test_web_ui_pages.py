@@ -110,7 +110,8 @@ def test_chromium_shows_all_pages_on_any_screen(chromium):
 
 
 def test_a_hostile_name_is_text_and_a_download_is_not_run(web, chromium):
-    chromium.open(chromium.home + "/files?path=/s/odd")
+    # Without `still`, the page has its own script while it counts the files.
+    chromium.open(chromium.home + "/files?path=/s/odd&still")
     assert sorted(chromium.texts("td a")) == sorted([*SHOWN.values(),
                                                      "page.html"])
     assert chromium.texts("script, img") == []
