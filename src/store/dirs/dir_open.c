@@ -53,6 +53,8 @@ static int take_lock(struct dir *d, int dir, struct err *err)
 	if (flock(d->lock_fd, LOCK_EX | LOCK_NB) < 0) {
 		n = pread(d->lock_fd, pid, sizeof(pid) - 1, 0);
 		pid[n > 0 ? n : 0] = '\0';
+		close(d->lock_fd); /* or holds_lock() would be true */
+		d->lock_fd = -1;
 		return err_set(err, -EBUSY, "%s is in use by process %s",
 			       d->path, pid);
 	}
