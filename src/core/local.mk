@@ -111,6 +111,7 @@ libcore_a_SOURCES += %D%/policy/page_bypass.c %D%/policy/page_bypass.h
 libcore_a_SOURCES += %D%/policy/placement.c %D%/policy/placement.h
 libcore_a_SOURCES += %D%/policy/placement_scan.c %D%/policy/placement_scan.h
 libcore_a_SOURCES += %D%/policy/preload.c %D%/policy/preload.h
+libcore_a_SOURCES += %D%/policy/disk_space.h
 libcore_a_SOURCES += %D%/policy/distinct.c %D%/policy/distinct.h
 libcore_a_SOURCES += %D%/policy/successor.c %D%/policy/successor.h
 libcore_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(XXHASH_CFLAGS)

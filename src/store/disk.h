@@ -21,6 +21,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/rate_limiter.h"
+#include "core/policy/disk_space.h"
 #include "core/policy/distinct.h"
 #include "core/policy/evictor.h"
 #include "core/policy/successor.h"
@@ -30,10 +31,6 @@
 
 #define PIECE \
 	(UINT64_C(1) << 20) /* bytes, whole pages: read or copied at once */
-#define DISK_UNIT UINT64_C(4096) /* bytes: files take whole ones */
-#define INODE_SHARE \
-	UINT64_C(512) /* bytes of inode and name that st_blocks leaves out */
-#define N_SUBDIRS 256
 /* A backing file, by subdirectory, id and seq. */
 #define BACKING_PATH "%02x/%016" PRIx64 ".%08" PRIx32
 

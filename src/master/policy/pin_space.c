@@ -8,21 +8,21 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/policy/disk_space.h"
 
 #define SLICE        2000 /* inodes visited per loop iteration */
 #define EXACT_SLICES 5    /* of the other pins, before the estimate is used */
 #define ESTIMATE_MS  3600000
 #define PATH_SIZE    16384
 
-/* How a store charges for space (store/disk.h), in bytes.  test_pin_space.py
- * compares the result with a worker's count. */
-static constexpr uint64_t DISK_BLOCK = 4096;
+/* What a store adds to the data, in bytes.  test_pin_space.py compares the
+ * result with a worker's count. */
 static constexpr uint64_t CHECKSUM_PAGE = 128 << 10;
 /* The inode, the name, and the records in the index and the recency file. */
-static constexpr uint64_t PER_FILE = 768;
+static constexpr uint64_t PER_FILE = INODE_SHARE + 256;
 static constexpr uint64_t PER_PAGE = 8;
 /* The subdirectories, and the slack for the index. */
-static constexpr uint64_t PER_CACHE_DIR = (256 + 16) * DISK_BLOCK;
+static constexpr uint64_t PER_CACHE_DIR = (N_SUBDIRS + 16) * DISK_UNIT;
 
 static uint64_t least(uint64_t a, uint64_t b)
 {
@@ -41,11 +41,10 @@ static uint64_t bytes_of(const struct inode_view *v, const struct rules *r)
 		return 0;
 
 	const uint64_t pages = (v->length - 1) / CHECKSUM_PAGE + 1;
-	const uint64_t data_blocks = (v->length - 1) / DISK_BLOCK + 1;
-	const uint64_t extent_blocks = pages <= 8 ? 0 : 1 + (pages + 1) / 680;
+	const uint64_t data_blocks = (v->length - 1) / DISK_UNIT + 1;
 
-	return ((data_blocks + extent_blocks) * DISK_BLOCK + PER_FILE +
-		pages * PER_PAGE) *
+	return (data_blocks * DISK_UNIT + disk_space_of_extents(pages) +
+		PER_FILE + pages * PER_PAGE) *
 	       (r->min ? r->min : 1);
 }
 

@@ -13,8 +13,6 @@
 #include "store/dirs/index.h"
 #include "store/disk.h"
 
-enum { EXTENTS_IN_INODE = 4, EXTENTS_A_BLOCK = 340 };
-
 void *buffer_add(struct buffer *b, size_t len)
 {
 	void *at;
@@ -207,13 +205,7 @@ bool entry_check(const struct entry *e, const void *buf, uint64_t offset,
 
 uint64_t entry_extents_share(uint64_t size)
 {
-	/* As ext4 has it: few lie in the inode, others in blocks, and a file
-	 * has the most when every second page is there. */
-	const uint64_t most = (entry_pages(size) + 1) / 2;
-
-	return most <= EXTENTS_IN_INODE
-		       ? 0
-		       : (1 + most / EXTENTS_A_BLOCK) * DISK_UNIT;
+	return disk_space_of_extents(entry_pages(size));
 }
 
 uint64_t entry_disk_bytes(uint64_t size, const struct stat *st)
