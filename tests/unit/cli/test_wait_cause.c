@@ -160,6 +160,22 @@ static void the_longest_duration_and_outage_count(void **)
 	free(line);
 }
 
+/* Release 0.10.0 takes all uploads from its master. */
+static void uploads_count_once_beside_an_old_release(void **)
+{
+	struct summary sum = { .counts[SUMMARY_WRITTEN_BYTES] = 100 };
+	char *line = summary_encode(&sum);
+
+	assert_memory_equal(line, "0 0 0 ", 6);
+	assert_true(merged_text_has(sum, line, "wrote 200B"));
+	summary_merge(&sum, line);
+	assert_false(sum.has_old_node);
+	strchr(line, '\f')[1 + 2 * SUMMARY_AHEAD_BYTES] = '\0';
+	summary_merge(&sum, line);
+	assert_true(sum.has_old_node);
+	free(line);
+}
+
 static void nodes_may_wait_for_one_worker(void **)
 {
 	struct summary node = {
@@ -177,6 +193,7 @@ static void nodes_may_wait_for_one_worker(void **)
 
 TEST_MAIN(TEST(nodes_may_wait_for_one_worker), TEST(each_cause_is_found),
 	  TEST(an_outage_counts_only_while_the_job_waits_for_it),
+	  TEST(uploads_count_once_beside_an_old_release),
 	  TEST(the_longest_duration_and_outage_count),
 	  TEST(the_root_cause_wins), TEST(doubt_gives_no_cause),
 	  TEST(a_short_wait_needs_no_cause), TEST(concurrent_waits_count_once),

@@ -187,7 +187,8 @@ static uint64_t disk_watch_streaming_ms(const struct disk_watch *w,
 	const uint64_t served =
 		MAX(s->read_bytes, s->granted_bytes) + s->s3[JOB_S3_READ_BYTES];
 	const uint64_t hits = served - MIN(s->fetched_bytes, served);
-	const uint64_t upload_ms = s->persisted_bytes / bytes_per_ms;
+	const uint64_t upload_ms =
+		s->counts[SUMMARY_WRITTEN_BYTES] / bytes_per_ms;
 
 	/* Verification runs ahead of a slower reader in bursts. */
 	if (w->streaming_ms * 100 <

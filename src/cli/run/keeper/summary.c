@@ -73,6 +73,7 @@ static void summary_add_counts(struct summary *s, const char *role,
 		[SUMMARY_OVERFLOW_BYTES] = { REFETCHED "{cause=\"space\"}", 1 },
 		[SUMMARY_AHEAD_BYTES] = { "acached_fetched_ahead_bytes_total",
 					  1 },
+		[SUMMARY_WRITTEN_BYTES] = { "acached_uploaded_bytes_total", 1 },
 		[SUMMARY_READ_OUTAGE_MS] = { OUTAGE "{requests=\"awaited\"}",
 					     1000 },
 		[SUMMARY_LOOKUP_OUTAGE_MS] = { OUTAGE "{requests=\"other\"}",
@@ -122,8 +123,6 @@ static void summary_add_bytes(struct summary *s, const char *role,
 {
 	s->fetched_bytes +=
 		(uint64_t)summary_metric(text, "acached_fetched_bytes_total");
-	s->persisted_bytes +=
-		(uint64_t)summary_metric(text, "acached_uploaded_bytes_total");
 	s->has_gateway |= strcmp(role, "api") == 0;
 	if (!s->has_gateway)
 		s->read_bytes += (uint64_t)summary_metric(
@@ -159,7 +158,14 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 		s->shared_bytes += (uint64_t)summary_metric(
 			text, "acached_pool_read_bytes_total");
 	} else if (strcmp(role, "master") == 0) {
+		const uint64_t persisted = (uint64_t)summary_metric(
+			text, "acached_persisted_bytes_total");
+		uint64_t *written = &s->counts[SUMMARY_WRITTEN_BYTES];
+
 		s->masters++;
+		/* Only the master knows what such a node has uploaded. */
+		if (s->has_old_node)
+			*written = most(*written, persisted);
 	}
 }
 
@@ -207,7 +213,7 @@ void summary_add_leftovers(struct summary *s, const struct summary *leftovers)
 {
 	const uint64_t *n = leftovers->counts;
 
-	s->persisted_bytes += leftovers->persisted_bytes;
+	s->counts[SUMMARY_WRITTEN_BYTES] += n[SUMMARY_WRITTEN_BYTES];
 	s->counts[SUMMARY_DELETED] += n[SUMMARY_DELETED];
 	s->counts[SUMMARY_REPLACED] += n[SUMMARY_REPLACED];
 	s->counts[SUMMARY_FOR_LEFTOVERS] +=
@@ -225,20 +231,20 @@ bool summary_has_open_request(const char *state_dir)
 	return s.open_requests > 0;
 }
 
+/* Release 0.10.0 adds the third number to its master's count of all uploads. */
 char *summary_encode(const struct summary *s)
 {
 	struct text t = { 0 };
 
 	static_assert(JOB_S3_COUNTERS == 5, "encode and merge all counters");
 	text_addf(&t,
-		  "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+		  "%" PRIu64 " %" PRIu64 " 0 %" PRIu64 " %" PRIu64 " %" PRIu64
 		  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-		  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %s%c",
-		  s->read_bytes, s->fetched_bytes, s->persisted_bytes,
-		  s->wait_ms, s->mountpoints, s->workers, s->s3[0], s->s3[1],
-		  s->s3[2], s->s3[3], s->throttled_ms, s->s3[4],
-		  s->shared_bytes, s->slow_disk.wait_ms, s->slow_disk.text,
-		  COUNTS_MARK);
+		  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %s%c",
+		  s->read_bytes, s->fetched_bytes, s->wait_ms, s->mountpoints,
+		  s->workers, s->s3[0], s->s3[1], s->s3[2], s->s3[3],
+		  s->throttled_ms, s->s3[4], s->shared_bytes,
+		  s->slow_disk.wait_ms, s->slow_disk.text, COUNTS_MARK);
 	for (size_t i = 0; i < SUMMARY_COUNTS; i++)
 		text_addf(&t, " %" PRIu64, s->counts[i]);
 	return t.at;
@@ -268,11 +274,12 @@ static bool summary_takes_highest(size_t count)
 void summary_merge(struct summary *s, const char *line)
 {
 	struct summary sum = *s;
-	uint64_t *const fields[] = { &sum.read_bytes,      &sum.fetched_bytes,
-				     &sum.persisted_bytes, &sum.wait_ms,
-				     &sum.mountpoints,     &sum.workers,
-				     &sum.s3[0],           &sum.s3[1],
-				     &sum.s3[2],           &sum.s3[3] };
+	uint64_t unused = 0;
+	uint64_t *const fields[] = { &sum.read_bytes,  &sum.fetched_bytes,
+				     &unused,          &sum.wait_ms,
+				     &sum.mountpoints, &sum.workers,
+				     &sum.s3[0],       &sum.s3[1],
+				     &sum.s3[2],       &sum.s3[3] };
 	char *end;
 
 	for (size_t i = 0; i < ARRAY_SIZE(fields); i++, line = end) {
@@ -285,7 +292,10 @@ void summary_merge(struct summary *s, const char *line)
 	sum.shared_bytes += strtoull(end, &end, 10);
 	summary_merge_disk(&sum.slow_disk, end);
 	end = strrchr(end, COUNTS_MARK);
+	sum.has_old_node |= !end;
 	for (size_t i = 0; end && i < SUMMARY_COUNTS; i++) {
+		sum.has_old_node |= i == SUMMARY_WRITTEN_BYTES && !*end;
+
 		const uint64_t n = strtoull(end, &end, 10); /* \f is a space. */
 
 		sum.counts[i] = summary_takes_highest(i)
@@ -359,21 +369,20 @@ static void summary_say_requests(struct text *t, const struct summary *s)
 static void summary_say_bytes(struct text *t, const struct summary *s,
 			      unsigned nodes)
 {
+	const uint64_t written = s->counts[SUMMARY_WRITTEN_BYTES];
 	char read[32], fetched[32], persisted[32], who[32] = "";
 
 	text_size(read, sizeof(read), s->read_bytes + s->s3[JOB_S3_READ_BYTES]);
 	text_size(fetched, sizeof(fetched), s->fetched_bytes);
-	text_size(persisted, sizeof(persisted), s->persisted_bytes);
+	text_size(persisted, sizeof(persisted), written);
 	if (nodes > 1)
 		snprintf(who, sizeof(who), "%u nodes ", nodes);
 	if (s->has_no_mountpoint)
 		text_addf(t,
 			  "acached: read %s through the cache, which fetched "
 			  "%s from the storage%s%s%s\n",
-			  read, fetched,
-			  s->persisted_bytes ? ", and wrote " : "",
-			  s->persisted_bytes ? persisted : "",
-			  s->persisted_bytes ? " to it" : "");
+			  read, fetched, written ? ", and wrote " : "",
+			  written ? persisted : "", written ? " to it" : "");
 	else
 		text_addf(t,
 			  "acached: %sread %s, fetched %s from the storage, "

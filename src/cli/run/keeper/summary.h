@@ -44,6 +44,7 @@ enum summary_count {
 	SUMMARY_REQUESTS,      /* and the following, by enum billed_kind */
 	/* Nodes of release 0.10.0 do not send the rest. */
 	SUMMARY_AHEAD_BYTES = SUMMARY_REQUESTS + BILLED_KINDS,
+	SUMMARY_WRITTEN_BYTES,
 	SUMMARY_DURATION_MS, /* of the commands: the longest */
 	/* The rest is for wait_cause.h.  Outages are the longest of a node. */
 	SUMMARY_READ_OUTAGE_MS,
@@ -63,7 +64,7 @@ enum summary_count {
 
 /* Initialize to zero. */
 struct summary {
-	uint64_t read_bytes, fetched_bytes, persisted_bytes;
+	uint64_t read_bytes, fetched_bytes;
 	uint64_t shared_bytes; /* taken from the caches of other jobs */
 	uint64_t wait_ms;      /* summed over the mountpoints */
 	uint64_t mountpoints, workers, masters; /* that have answered */
@@ -78,7 +79,8 @@ struct summary {
 	uint64_t job_ms;      /* The same.  Waits are compared with it. */
 	bool has_async_close; /* on all writable mountpoints */
 	bool has_no_mountpoint;
-	bool has_gateway; /* It reports before this node's worker. */
+	bool has_gateway;  /* It reports before this node's worker. */
+	bool has_old_node; /* Its line lacks SUMMARY_WRITTEN_BYTES. */
 };
 
 /* Adds the counters of `role` ("fuse", "api", "worker" or "master") if it runs
