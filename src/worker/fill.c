@@ -170,8 +170,10 @@ static void fill_count(const struct fill_call *c)
 	metric_add(METRIC_fetched_bytes, req->bytes.len);
 	mount_counts_add(counts, c->file->mount, MOUNT_FETCHED_BYTES,
 			 req->bytes.len);
-	if (req->is_guess)
+	if (req->is_guess) {
+		metric_add(METRIC_fetched_ahead, req->bytes.len);
 		return;
+	}
 	if (req->opens)
 		reads_count_open(&c->w->reads, req->id);
 	use_note(&c->w->reads, &(struct use){ USE_READ, req->id, req->offset,

@@ -79,6 +79,7 @@ def test_listed_objects_are_fetched_once_and_ahead(s3, start):
         read(job, s3, listing(job, "d/"))
     assert [q.operation for q in s3.requests] == ["list"]
     assert "240 through the cache" in job.log.read_text()
+    assert "fetched 351.56KB from" in job.log.read_text()  # 120 * 3000
     s3.requests.clear()
     with start() as job:
         read(job, s3, listing(job, "d/")[:8])

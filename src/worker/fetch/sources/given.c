@@ -18,6 +18,7 @@ static void given_on_timer(struct timer *t)
 	memcpy(fetch->buf, fetch->given, fetch->len);
 	fetch->given = NULL;
 	fetch->source = SOURCE_UFS;
+	fetch->kept_tail = fetch->len; /* The giver has counted the bytes. */
 	fetch->is_untimed = true;
 	fetch->report->arrived(fetch);
 }
