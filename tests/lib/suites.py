@@ -50,6 +50,7 @@ CI_MODULES = (
     "cache/test_load_failures.py",
     "cache/test_loads_in_a_row.py",
     "cache/test_partial_pins.py",
+    "cache/test_pin_space.py",
     "commands/test_many_entries.py",
     "faults/test_emptied_cache.py",
     "gateways/test_web_ui_forms.py",
