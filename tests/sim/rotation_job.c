@@ -190,9 +190,16 @@ static bool trainer_load(const struct trainer *t, unsigned step)
 	return same;
 }
 
+/* A table keeps the markers of steps whose data was removed before its upload
+ * (write-path.md, "Markers"). */
+static bool marker_may_be_alone(const struct trainer *t, unsigned step)
+{
+	return t->layout == LAYOUT_TABLE && step <= t->removed;
+}
+
 static bool looks_complete(const struct trainer *t, unsigned step)
 {
-	if (!t->has_marker)
+	if (!t->has_marker || marker_may_be_alone(t, step))
 		return trainer_load(t, step);
 	return host_load(t->hosts, marker_path(t, step).s, &step,
 			 sizeof(step)) >= 0;
@@ -272,10 +279,8 @@ void trainer_check(struct trainer *t, const char *path)
 		/* Nobody reads a removed step once a newer one is complete. */
 		if (resumed && step <= t->removed)
 			break;
-		/* A table keeps the markers of steps whose data was skipped. */
 		if (is_stored(t, marker_path(t, step)) &&
-		    !is_complete(t, step) &&
-		    (t->layout != LAYOUT_TABLE || step > t->removed))
+		    !is_complete(t, step) && !marker_may_be_alone(t, step))
 			trainer_fail(t, path, "a marker lacks the data of",
 				     step);
 		if (!resumed && is_complete(t, step))

@@ -83,6 +83,17 @@ unsigned seeds_run(void (*run)(uint64_t seed), uint64_t first, uint64_t n,
 	return failed;
 }
 
+bool seeds_any_fails(void (*run)(uint64_t seed), const uint64_t *seeds,
+		     unsigned n)
+{
+	uint64_t bad = 0;
+
+	for (unsigned i = 0; i < n; i++)
+		if (seeds_run(run, seeds[i], 1, true, &bad, nullptr))
+			printf("# seed %" PRIu64 " failed\n", bad);
+	return bad;
+}
+
 /* Runs one; its trace_sum(), or 0 if it failed. */
 static uint64_t run_for_trace(void (*run)(uint64_t seed), uint64_t seed)
 {

@@ -22,6 +22,10 @@ int seeds_main(int argc, char **argv, void (*run)(uint64_t seed),
 unsigned seeds_run(void (*run)(uint64_t seed), uint64_t first, uint64_t n,
 		   bool all, uint64_t *bad, void (*say)(uint64_t seed));
 
+/* Runs chosen seeds, which have found faults that few others reach. */
+bool seeds_any_fails(void (*run)(uint64_t seed), const uint64_t *seeds,
+		     unsigned n);
+
 /* The main of a test that plants bugs in what is simulated: names[0] is that of
  * none, with which nothing may fail; each other must be found within `enough`
  * seeds.  `plant` is called before each. */

@@ -292,5 +292,9 @@ static void rotation_run(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	return seeds_main(argc, argv, rotation_run, 4);
+	static const uint64_t rare[] = { 769, 944 };
+
+	return seeds_main(argc, argv, rotation_run, 4) ||
+	       (argc == 1 &&
+		seeds_any_fails(rotation_run, rare, ARRAY_SIZE(rare)));
 }
