@@ -292,7 +292,7 @@ static void rotation_run(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	static const uint64_t rare[] = { 769, 944 };
+	static const uint64_t rare[] = { 436, 769, 944 };
 
 	return seeds_main(argc, argv, rotation_run, 4) ||
 	       (argc == 1 &&

@@ -49,6 +49,17 @@ bool step_is_due(const struct step *s)
 	       step_age_ms(s, s->began_ms) >= BUSY_MS;
 }
 
+static uint64_t step_wait_ms(const struct step *s)
+{
+	return own_options_of(steps_tree(s->all), s->mount).step_wait_ms;
+}
+
+bool step_wait_is_over(const struct step *s)
+{
+	return s->has_waited ||
+	       (s->due_ms && step_age_ms(s, s->due_ms) >= step_wait_ms(s));
+}
+
 static bool unit_may_wait(const struct step_mark *m, uint64_t wait_ms)
 {
 	return m && m->is_unit && m->files &&
@@ -75,15 +86,11 @@ static bool step_is_filling(struct step *s, uint64_t wait_ms)
  * of shards. */
 static bool step_is_between_saves(struct step *s)
 {
-	const uint64_t wait_ms =
-		own_options_of(steps_tree(s->all), s->mount).step_wait_ms;
-
 	if (s->n_changes >= LARGE_CHANGES && s->small_files >= LARGE_CHANGES)
 		return true;
 	if (!s->due_ms)
 		s->due_ms = steps_now_ms(s->all);
-	if (step_age_ms(s, s->due_ms) < wait_ms &&
-	    step_is_filling(s, wait_ms)) {
+	if (!step_wait_is_over(s) && step_is_filling(s, step_wait_ms(s))) {
 		s->filling_ms = steps_now_ms(s->all);
 		return false;
 	}

@@ -14,6 +14,9 @@
 
 /* Whether the step is quiet, old, large or awaited. */
 bool step_is_due(const struct step *s);
+/* Whether it has used up its wait for new directories.  A cut can fail because
+ * of a change during its claims, and the wait then does not begin again. */
+bool step_wait_is_over(const struct step *s);
 /* Whether to cut a due step now.  If not, it may have been merged and freed. */
 bool step_is_ready(struct step *s);
 /* Whether it is a temporary file (core/temp_name.h) that a cut leaves to the

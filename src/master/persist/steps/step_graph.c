@@ -302,6 +302,7 @@ static void step_absorb(struct step *s, struct step *from)
 	s->awaited |= from->awaited;
 	s->urgent |= from->urgent;
 	s->has_loss |= from->has_loss;
+	s->has_waited |= from->has_waited;
 	s->small_files += from->small_files;
 	keep_max(&s->destroyed_ms, from->destroyed_ms);
 	keep_max(&s->filling_ms, from->filling_ms);

@@ -151,6 +151,7 @@ struct step {
 	/* While it is open: */
 	bool is_closed;  /* New changes start another step. */
 	bool is_blocked; /* A new change cannot make it ready. */
+	bool has_waited; /* It was claimed after the whole step-wait. */
 	uint64_t began_ms, last_ms, small_files;
 	uint64_t destroyed_ms, filling_ms; /* when the job last did that */
 	uint64_t due_ms; /* since when it only waits for a good moment */

@@ -35,7 +35,7 @@ static struct step *step_open(struct step *s)
 	    (s->state == STEP_PUBLISHING && s->is_atomic))
 		step_note(s);
 	step_set_state(s, STEP_OPEN, false);
-	s->is_spoilt = s->is_inherited = s->is_needed = false;
+	s->is_spoilt = s->is_inherited = s->is_needed = s->has_waited = false;
 	s->due_ms = 0;
 	FOR_EACH_MARK (m, s)
 		m->node->was_cut &= !m->is_unit;
@@ -127,6 +127,7 @@ static void step_cut(struct step *s)
 {
 	struct number_list *claims = &s->all->claims;
 	const size_t before = claims->n;
+	const bool has_waited = step_wait_is_over(s);
 	bool has_work = s->destroys || !s->n_changes ||
 			!list_empty(&s->changes[CHANGE_RELEASED]) ||
 			!list_empty(&s->changes[CHANGE_STAGING]);
@@ -149,6 +150,7 @@ static void step_cut(struct step *s)
 	}
 	if (claims->n == before && !has_work)
 		return;
+	s->has_waited = has_waited;
 	s->cut_at = steps_position(s->all);
 	step_queue(s, &s->all->cutting);
 	if (claims->n == before)
