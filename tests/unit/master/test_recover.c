@@ -370,6 +370,25 @@ static void a_held_move_keeps_no_incomplete_directory(void **)
 	assert_first_checkpoint(".s2~ latest s1 ");
 }
 
+/* The file leaves the incomplete directory when its rename is undone. */
+static void a_rewritten_file_that_moves_back_goes_aside(void **state)
+{
+	for (unsigned with_dir = 0; with_dir < 2; with_dir++) {
+		setup_flat(state);
+		first_checkpoint();
+		make_dir("s2");
+		write_and_lose("s2/lost");
+		move(with_dir ? "s1" : "s1/a", with_dir ? "s2/s1" : "s2/a");
+		write_file(with_dir ? "s2/s1/a" : "s2/a", 8, 8, SECOND);
+		run(GONE_MS + FENCED_MS);
+		recover("/m");
+		assert_first_checkpoint(".s2~ latest s1 ");
+		assert_string_equal(names("/m/s1"), ".a~ a b ");
+		assert_stored(stored_as("a.kept"), 8, 8);
+		teardown_workers(state);
+	}
+}
+
 /* The rename comes after the directory has begun to be stored. */
 static void an_incomplete_directory_that_moves_back_goes_aside(void **)
 {
@@ -841,22 +860,30 @@ static char *recover_random_saves(unsigned seed, bool changes_leader)
 	return all;
 }
 
+static void compare_leaders(void **state, unsigned seed)
+{
+	char *left[2];
+
+	print_message("# seed %u\n", seed);
+	for (unsigned k = 0; k < 2; k++) {
+		setup_flat(state);
+		left[k] = recover_random_saves(seed, k);
+		teardown_workers(state);
+	}
+	assert_string_equal(left[0], left[1]);
+	free(left[0]);
+	free(left[1]);
+}
+
 static void any_leader_recovers_alike(void **state)
 {
 	const char *many = getenv("SEEDS");
-	char *left[2];
 
-	for (unsigned i = 0; i < (many ? strtoul(many, NULL, 10) : 8); i++) {
-		print_message("# seed %u\n", i);
-		for (unsigned k = 0; k < 2; k++) {
-			setup_flat(state);
-			left[k] = recover_random_saves(i, k);
-			teardown_workers(state);
-		}
-		assert_string_equal(left[0], left[1]);
-		free(left[0]);
-		free(left[1]);
-	}
+	/* These seeds have found a fault that few others reach. */
+	compare_leaders(state, 172);
+	compare_leaders(state, 422);
+	for (unsigned i = 0; i < (many ? strtoul(many, NULL, 10) : 8); i++)
+		compare_leaders(state, i);
 }
 
 TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
@@ -872,6 +899,7 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(a_file_that_was_moved_in_later_stays),
 	  FLAT(a_directory_that_a_move_has_filled_stays),
 	  FLAT(a_held_move_keeps_no_incomplete_directory),
+	  cmocka_unit_test(a_rewritten_file_that_moves_back_goes_aside),
 	  FLAT(an_incomplete_directory_that_moves_back_goes_aside),
 	  FLAT(a_late_link_keeps_no_incomplete_directory),
 	  FLAT(a_slow_upload_does_not_hide_held_changes),

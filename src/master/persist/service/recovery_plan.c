@@ -543,11 +543,10 @@ static void add_keep(struct recovery_plan *plan, enum recover_action action,
 			    : path_of_entry(plan, id, path));
 }
 
-/* Whether the entry, or a directory above it, has one of the marks. */
-static bool inherits_mark(struct recovery_plan *plan, uint64_t id,
-			  unsigned marks)
+/* Whether the entry, or a directory above it, goes aside or moves back. */
+static bool has_left(struct recovery_plan *plan, uint64_t id)
 {
-	while (id && !(recovery_mark(plan, id, 0) & marks))
+	while (id && !(recovery_mark(plan, id, 0) & (MARK_ASIDE | MARK_MOVED)))
 		id = dir_parent(plan->p->steps, id);
 	return id != 0;
 }
@@ -564,7 +563,7 @@ static void list_displaced(struct recovery_plan *plan, const char *path)
 	if (namespace_find(ns, path, strlen(path), &v, &rest) ||
 	    !backlog_get(ns, v.ino, &b) || !b.needs_put ||
 	    (S_ISDIR(v.mode) && !persist_ops_dir_is_new(ns, v.id)) ||
-	    inherits_mark(plan, v.id, MARK_ASIDE | MARK_MOVED))
+	    has_left(plan, v.id))
 		return;
 	if (!(recovery_mark(plan, v.id, MARK_ASIDE) & MARK_CHOSEN))
 		list_change(plan, RECOVERED_KEPT, path);
@@ -679,6 +678,25 @@ static void add_incomplete(struct recovery_plan *plan,
 			add_keep(plan, RECOVER_KEEP_DIR, dir);
 }
 
+/* Whether the entry is set aside already, or is in a directory that is, and
+ * stays there when the renames are undone. */
+static bool goes_aside(struct recovery_plan *plan, uint64_t id)
+{
+	const struct scheduled_op *move = nullptr;
+	char source[PERSIST_PATH], dir[PERSIST_PATH];
+	struct persist_op_view op;
+
+	for (; id && !(recovery_mark(plan, id, 0) & MARK_ASIDE);
+	     id = dir_parent(plan->p->steps, id))
+		if (!move)
+			move = map_get(&plan->first_moves, id);
+	if (!id || !move || !op_view(move, &op))
+		return id != 0;
+	path_in_mount(plan, op.mount, op.path, source);
+	path_of_entry(plan, id, dir);
+	return is_within(source, dir, strlen(dir));
+}
+
 /* A held file keeps its name unless it may replace something or be a marker. */
 static void add_held_files(struct recovery_plan *plan)
 {
@@ -694,7 +712,7 @@ static void add_held_files(struct recovery_plan *plan)
 		if (map_get(&plan->p->by_ino, c->ino))
 			note_busy(plan); /* Its put is being abandoned. */
 		if (c->kind == KIND_FILE && !is_kept(plan, &v) &&
-		    !inherits_mark(plan, v.id, MARK_ASIDE) &&
+		    !goes_aside(plan, v.id) &&
 		    (c->destroys || stranded_holds_marker(c->step, c)))
 			add_keep(plan, RECOVER_KEEP_FILE, v.id);
 	}
