@@ -271,18 +271,22 @@ def test_a_process_that_outlives_the_command_is_reported(job):
     assert "process %d has outlived the command" % pid in job.errors
 
 
-@pytest.mark.parametrize("then, status",
-                         [("true", 0), ("echo >data/late", 125)])
-def test_a_process_that_ends_soon_is_awaited(job, then, status):
-    """It ends half a second after the keeper, the task's first child."""
-    task = job.start("""read keeper
-        (while kill -0 $keeper; do sleep 0.1; done; sleep 0.5; %s) >&- 2>&- &
-        """ % then, "-q")
-    children = pathlib.Path(f"/proc/{task.pid}/task/{task.pid}/children")
-    acached.wait_for("the guard", lambda: len(children.read_text().split()) > 1)
-    job.finish(task, status, text=children.read_text().split()[0] + "\n")
+@pytest.mark.parametrize("status", [0, 1])
+def test_a_process_that_ends_soon_has_its_writes_stored(job, s3, status):
+    s3.open.set()
+    task = job.start("(while kill -0 $$; do sleep 0.1; done; sleep 0.3; "
+                     "echo x >data/late) >&- 2>&- & exit %d" % status, "-q")
+    job.finish(task, status)
     assert "outlived" not in job.errors
-    assert ("are not in the storage" in job.errors) == bool(status)
+    assert job.run("cat data/late") == "x\n"
+
+
+def test_a_process_that_ends_with_the_mountpoint_is_reported(job, s3):
+    s3.open.set()
+    job.finish(job.start(
+        "cd data; (while stat -f . >/dev/null; do sleep 0.1; done) >&- 2>&- &",
+        "-q"))
+    assert "has outlived the command" in job.errors
 
 
 @pytest.mark.parametrize("storages, options, warnings", [

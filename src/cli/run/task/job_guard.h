@@ -21,6 +21,7 @@ struct job_guard {
 	/* Processes have outlived the command, and the task has adopted them.
 	 */
 	bool has_survivors;
+	pid_t late_survivor; /* one that survivors_await() gave up on, or 0 */
 };
 
 /* Forks twice.  Returns 0 in the process for the command, its ID in the task,

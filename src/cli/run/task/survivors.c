@@ -5,11 +5,8 @@
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
-#include <sys/signalfd.h>
 #include <sys/statfs.h>
-#include <unistd.h>
 
-#include "base/amount.h"
 #include "cli/run/processes.h"
 #include "cli/text.h"
 #include "runtime/system/clock.h"
@@ -35,28 +32,33 @@ static bool survivors_have_written(const struct run_storage *s)
 	return has_names;
 }
 
-/* Returns false after a timeout, or a signal that asks the task to hurry. */
-static bool survivors_await_signal(int signals, uint64_t end_ms)
+static bool survivors_signal_is_pending()
 {
-	struct pollfd p = { .fd = signals, .events = POLLIN };
-	const uint64_t ms = excess(end_ms, clock_now_ms());
-	struct signalfd_siginfo info;
+	sigset_t pending;
 
-	return ms && poll(&p, 1, (int)ms) > 0 &&
-	       read(signals, &info, sizeof(info)) == sizeof(info) &&
-	       (info.ssi_signo == SIGCHLD || info.ssi_signo == SIGWINCH);
+	sigpending(&pending);
+	sigdelset(&pending, SIGCHLD);
+	sigdelset(&pending, SIGWINCH);
+	return !sigisemptyset(&pending);
 }
 
-void survivors_await(const struct run_options *o, const struct job_guard *guard,
-		     pid_t keeper, int signals)
+void survivors_await(const struct run_options *o, struct job_guard *guard,
+		     pid_t keeper)
 {
 	constexpr uint64_t GRACE_MS = 3000;
+	constexpr int POLL_MS = 50;
 	const uint64_t end_ms = clock_now_ms() + GRACE_MS;
+	pid_t pid;
 
 	while (o->writable && guard->has_survivors &&
-	       processes_find_child(guard->start_ticks, keeper) &&
-	       survivors_await_signal(signals, end_ms))
-		;
+	       !survivors_signal_is_pending() &&
+	       (pid = processes_find_child(guard->start_ticks, keeper))) {
+		if (clock_now_ms() >= end_ms) {
+			guard->late_survivor = pid;
+			return;
+		}
+		poll(nullptr, 0, POLL_MS);
+	}
 }
 
 bool survivors_report(struct cli *cli, const struct run_options *o,
@@ -67,7 +69,8 @@ bool survivors_report(struct cli *cli, const struct run_options *o,
 
 	if (!guard->has_survivors)
 		return true;
-	pid = processes_find_child(guard->start_ticks, keeper);
+	pid = processes_find_child(guard->start_ticks, keeper)
+		      ?: guard->late_survivor;
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		const struct run_storage *s = &o->storages[i];
 

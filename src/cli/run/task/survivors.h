@@ -11,10 +11,10 @@
 #include "cli/run/task/job_guard.h"
 
 /* Waits for up to 3 s until they have ended, as Python's fork server does soon
- * after its program.  A signal other than SIGCHLD or SIGWINCH on the signalfd
- * `signals` ends the wait. */
-void survivors_await(const struct run_options *o, const struct job_guard *guard,
-		     pid_t keeper, int signals);
+ * after its program.  Call it while the mountpoint still stores what they
+ * write.  A blocked signal ends the wait, and stays pending. */
+void survivors_await(const struct run_options *o, struct job_guard *guard,
+		     pid_t keeper);
 
 /* Call it when the task is about to exit.  Returns false if they have already
  * written there.  `keeper` is as in job_guard_reap(). */

@@ -175,10 +175,23 @@ static bool ends_the_start(int number)
 		number == SIGQUIT);
 }
 
+/* After a recent signal, which has set `linger_end_ms`, persisting must not
+ * wait for the command's orphans. */
+static void task_reap_command(struct run_task *t)
+{
+	const int status = job_command_reap(&t->command, t->keeper);
+
+	if (status < 0)
+		return;
+	if (status < 128 && t->linger_end_ms <= clock_now_ms())
+		survivors_await(&t->o, &t->command.guard, t->keeper);
+	task_end_command(t, status);
+}
+
 static void task_on_signal(struct run_task *t)
 {
 	struct signalfd_siginfo info;
-	int number, status;
+	int number;
 
 	if (read(t->signal_fd, &info, sizeof(info)) != sizeof(info) ||
 	    (pid_t)info.ssi_pid == getpid())
@@ -197,9 +210,8 @@ static void task_on_signal(struct run_task *t)
 	} else if (t->state == RUN_RUNNING) {
 		if (number != SIGCHLD)
 			job_command_forward(&t->command, number);
-		else if ((status = job_command_reap(&t->command, t->keeper)) >=
-			 0)
-			task_end_command(t, status);
+		else
+			task_reap_command(t);
 	} else if (number == SIGINT && info.ssi_code == SI_KERNEL) {
 		if (t->interrupts++)
 			t->state = RUN_LEAVING;
@@ -280,9 +292,6 @@ static int task_run(struct run_task *t)
 	}
 	if (t->persister && kill(t->persister, SIGKILL) == 0)
 		spawn_wait(t->persister);
-	if (t->state != RUN_LEAVING)
-		survivors_await(&t->o, &t->command.guard, t->keeper,
-				t->signal_fd);
 	if (!survivors_report(&t->cli, &t->o, &t->command.guard, t->keeper)) {
 		/* The summary cannot know of this failure. */
 		if (!t->status && !t->keeper_status)
