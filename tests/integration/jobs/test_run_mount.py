@@ -118,7 +118,7 @@ def test_a_mount_persists_and_shares_the_cache_of_runs(desk, bucket):
     said = desk.unmount()
     assert stored(bucket, "out") == b"inputinput"
     assert "read 5B, fetched 5B from the storage, and wrote 10B" in said
-    assert len(said.splitlines()) == 3
+    assert len(said.splitlines()) == 4
     desk.await_end()
     assert "is not mounted" in desk.unmount(status=125)
 
